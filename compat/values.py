@@ -5,7 +5,6 @@ grammar.py combines types freely but has few values. This does the opposite, to 
 
 import datetime as dt
 import json
-import random
 import re
 from collections import Counter
 from pathlib import Path
@@ -15,6 +14,7 @@ import generated
 from parameters import IDENTICAL, OTHER_RESULT, BindingPair, without_trailing_zeros
 from pymysql.constants import FIELD_TYPE
 from statements import Server
+from templates import Expander
 
 ROWS = 40
 # Each letter names two columns, such as i1 and i2.
@@ -31,7 +31,7 @@ BOUND_TYPES = {
 }
 
 
-class Values(random.Random):
+class Values(Expander):
     def integer(self, digits: int) -> int:
         return self.choice([1, 1, -1]) * self.randint(0, 10 ** self.randint(0, digits))
 
@@ -98,7 +98,7 @@ class Values(random.Random):
         return re.sub(rf"\b{name}\b", self.constant(BOUND_TYPES[name[0]], row[name]), case, count=1)
 
     def expand(self, template: str) -> str:
-        chosen = re.sub(r"\{(.*?)\}", lambda choice: self.choice(choice[1].split("|")), template)
+        chosen = super().expand(template)
         return re.sub(r"\bN(?=[12])", lambda _: self.choice("ibunwxfv"), chosen)
 
 
@@ -115,7 +115,9 @@ def find_difference(pair: BindingPair, case: str) -> tuple[str, str] | None:
     if column_type:
         pair.ask("DROP TABLE IF EXISTS target")
         pair.ask(f"CREATE TABLE target (id INT PRIMARY KEY, c {column_type})")
-        pair.ask(f"INSERT IGNORE INTO target {query}")
+        inserted = pair.ask(f"INSERT IGNORE INTO target {query}")
+        if inserted[0].code not in (0, 1690):
+            return "the INSERT fails on MySQL", inserted[0].message
         query = "SELECT * FROM target ORDER BY id"
     answers = pair.ask(query)
     if "«" in case:

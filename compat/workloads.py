@@ -19,6 +19,8 @@ WORKLOADS = {
     "parameters": Workload("random statements with bound parameters", 50_000, 400, 96.0),
     "values": Workload("functions and conversions on random column values, also bound", 50_000, 2_500, 100.0),
     "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
+    "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150, 100.0),
+    "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60, 100.0),
     "forwarding": Workload("random sessions on a forwarding replica, compared with the writer", 200, 20, 100.0),
     "schedules": Workload("random schedules of transactions on one writer", 5_000, 100, 93.0),
     "cluster-schedules": Workload(
@@ -29,21 +31,26 @@ WORKLOADS = {
 
 def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, log: TextIO) -> Counter[str]:
     """Runs a part, and counts its cases by verdict."""
+    import changes
     import forwarding
     import parameters
     import schedules
     import side_effects
+    import stored_programs
     import values
     from statements import Server
 
     mysql, borealis = servers
     pair = [Server(server.login, server.revive) for server in servers]
-    if part == "parameters":
-        return parameters.compare(pair, seed, count, log)
-    if part == "values":
-        return values.compare(pair, seed, count, log)
-    if part == "side-effects":
-        return side_effects.compare(pair, seed, count, log)
+    on_one_session = {
+        "parameters": parameters.compare,
+        "values": values.compare,
+        "side-effects": side_effects.compare,
+        "stored-programs": stored_programs.compare,
+        "changes": changes.compare,
+    }
+    if part in on_one_session:
+        return on_one_session[part](pair, seed, count, log)
     if part == "forwarding":
         return forwarding.compare(borealis.login, borealis.reader, seed, count, log)
     if part == "cluster-schedules":

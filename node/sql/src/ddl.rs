@@ -23,6 +23,7 @@ mod partitions;
 mod rebuild;
 mod replica_metadata;
 mod stored_programs;
+mod type_change;
 mod upgrade;
 mod volume_settings;
 

@@ -16,9 +16,10 @@ use node_sql_catalog::catalog::{
     Catalog, ColumnDef, ColumnDefault, TableDef, TableState, Trigger, TriggerEvent,
 };
 use node_sql_catalog::column_conversion::{
-    ColumnConverter, auto_increment_value, implicit_default, invalid_enum_value, parse_default_literal,
+    ColumnConverter, auto_increment_value, convert_silently, implicit_default, invalid_enum_value,
+    parse_default_literal,
 };
-use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::context::{SessionState, WarningLevel};
 use node_sql_catalog::plan::{BindParameterSource, InsertKind, Query, Statement, ViewOrPartitionChecks};
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
@@ -30,7 +31,7 @@ use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
 use crate::connection::{BindValues, QueryEngine};
-use crate::interpreter::run;
+use crate::interpreter::{is_in_stored_program, run};
 use crate::row_expressions::RowExpressions;
 use crate::rows::{RowWriter, with_txn};
 use crate::schema::SchemaView;
@@ -50,6 +51,16 @@ pub(crate) struct DmlResult {
     pub(crate) info: String,
 }
 
+impl DmlResult {
+    /// Sets what `LAST_INSERT_ID()` and `ROW_COUNT()` return in later statements.
+    pub(crate) fn record(&self, session: &mut SessionState) {
+        if self.last_insert_id > 0 {
+            session.last_insert_id = self.last_insert_id;
+        }
+        session.row_count = i64::try_from(self.affected).unwrap_or(i64::MAX);
+    }
+}
+
 /// Executes one DML statement.
 pub(crate) struct DmlExecutor<'a> {
     pub(crate) engine: &'a QueryEngine,
@@ -58,6 +69,7 @@ pub(crate) struct DmlExecutor<'a> {
     pub(crate) wait: LockWait,
     /// Whether the session's `sql_mode` is strict.
     pub(crate) strict: bool,
+    pub(crate) has_strict_caller: bool,
     /// Maximum size in bytes of a row in a LOAD DATA file.
     pub(crate) row_limit_bytes: usize,
     /// `sql_mode` includes `NO_AUTO_VALUE_ON_ZERO`.
@@ -89,6 +101,7 @@ impl<'a> DmlExecutor<'a> {
             values,
             wait: LockWait::UpTo(variables.lock_wait_timeout()),
             strict: variables.is_strict(),
+            has_strict_caller: session.statement.has_strict_caller,
             row_limit_bytes: variables.transaction_limit().bytes(),
             no_auto_value_on_zero: sql_mode.contains(SqlMode::NO_AUTO_VALUE_ON_ZERO),
             found_rows: false,
@@ -99,6 +112,11 @@ impl<'a> DmlExecutor<'a> {
             catalog,
             rules: RefCell::default(),
         }
+    }
+
+    /// Returns whether an invalid value is an error.
+    fn is_strict(&self, ignore: bool) -> bool {
+        self.strict && (!ignore || self.has_strict_caller)
     }
 
     /// Executes an INSERT, UPDATE or DELETE.
@@ -113,7 +131,7 @@ impl<'a> DmlExecutor<'a> {
         let outer = {
             let mut session = session.lock();
             let ignores = std::mem::replace(&mut session.statement.ignore_errors, ignore);
-            (std::mem::replace(&mut session.statement.strict_dml, self.strict && !ignore), ignores)
+            (std::mem::replace(&mut session.statement.strict_dml, self.is_strict(ignore)), ignores)
         };
         let changed = match statement {
             Statement::Insert(insert) => self.insert(insert),
@@ -151,8 +169,8 @@ impl<'a> DmlExecutor<'a> {
             self.with_row_expressions(table, |rules| {
                 let Some(rules) = rules else { return Ok(()) };
                 let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
-                let mut fit =
-                    |value, column: &ColumnDef| self.convert_value(value, column, number, self.strict);
+                // They are computed again, and checked, after the triggers.
+                let mut fit = |value, column: &ColumnDef| convert_silently(value, column, self.zone);
                 rules.compute_generated_columns(self.engine, table, new, &shown, &mut fit)
             })?;
         }
@@ -164,13 +182,11 @@ impl<'a> DmlExecutor<'a> {
             let rows = rows.into_iter().filter(|(without, _)| *without != trigger.event);
             let mut locals: Vec<Value> =
                 rows.flat_map(|(_, row)| row_in_time_zone(table, row, self.zone).into_owned()).collect();
-            // Strict mode does not apply to a trigger's own expressions. Its DML statements enable it
-            // themselves.
-            let session = &self.engine.context.session;
-            let outer = std::mem::replace(&mut session.lock().statement.strict_dml, false);
-            let ran = run(program, &mut locals, &mut FunctionOrTriggerRunner::new(self.engine, self.catalog));
-            session.lock().statement.strict_dml = outer;
-            ran?;
+            let mut runner = FunctionOrTriggerRunner::new(self.engine, self.catalog);
+            run(program, &mut locals, &mut runner)?;
+            // MySQL discards the warnings of a trigger.
+            self.engine.context.session.lock().clear_warnings();
+            drop(runner);
             if before && event != TriggerEvent::Delete {
                 let first = if event == TriggerEvent::Update { table.columns.len() } else { 0 };
                 let given = row_in_time_zone(table, new, self.zone).into_owned();
@@ -338,28 +354,25 @@ impl<'a> DmlExecutor<'a> {
         }
     }
 
-    /// Runs `body` for one row. With IGNORE, a constraint violation is rolled back and becomes a warning, and
-    /// `None` is returned.
-    fn apply_with_ignore<T>(
-        &self,
-        ignore: bool,
-        body: impl FnOnce() -> SqlResult<T>,
-    ) -> SqlResult<Option<T>> {
-        if !ignore {
+    /// Checks and writes one row, which a failure leaves unchanged. The changes of its triggers are not part of this.
+    /// With IGNORE, a constraint violation becomes a warning, and `None` is returned.
+    fn write_row<T>(&self, ignore: bool, body: impl FnOnce() -> SqlResult<T>) -> SqlResult<Option<T>> {
+        // The caller rolls back the whole statement in this case.
+        if !ignore && !is_in_stored_program() {
             return body().map(Some);
         }
         let mark = with_txn(&self.engine.slot, |txn| Ok(txn.savepoint()))?;
-        match body() {
-            Err(error) if matches!(error.code, 1048 | 1062 | 1369 | 1451 | 1452 | 1526 | 1748 | 3819) => {
-                with_txn(&self.engine.slot, |txn| {
-                    txn.rollback_to(mark);
-                    Ok(())
-                })?;
-                self.warn(error);
-                Ok(None)
+        body().map(Some).or_else(|error| {
+            with_txn(&self.engine.slot, |txn| {
+                txn.rollback_to(mark);
+                Ok(())
+            })?;
+            if !ignore || !matches!(error.code, 1048 | 1062 | 1369 | 1451 | 1452 | 1526 | 1748 | 3819) {
+                return Err(error);
             }
-            done => done.map(Some),
-        }
+            self.warn(error);
+            Ok(None)
+        })
     }
 
     /// Computes the row's generated columns and evaluates its CHECK constraints.
@@ -435,19 +448,19 @@ impl<'a> DmlExecutor<'a> {
         Ok(Some(row))
     }
 
+    /// Runs one of the queries of [`ViewOrPartitionChecks`] for a stored row.
+    fn is_visible(&self, check: &Query, key: &Key) -> SqlResult<bool> {
+        let values = BindValues { old: &[Value::Bytes(key.to_vec())], ..self.values };
+        Ok(self.engine.query(check, values, false, &mut |_| Ok(()))? > 0)
+    }
+
     /// Enforces WITH CHECK OPTION: a row written through a view must be visible in that view.
     fn enforce_view_check_option(&self, through: Option<&ViewOrPartitionChecks>, key: &Key) -> SqlResult<()> {
         let Some(ViewOrPartitionChecks { view, checks, is_partition_list: partitions }) = through else {
             return Ok(());
         };
-        let key = [Value::Bytes(key.to_vec())];
         for check in checks {
-            let mut shown = false;
-            let values = BindValues { old: &key, ..self.values };
-            self.engine.query(check, values, false, &mut |_| {
-                shown = true;
-                Ok(())
-            })?;
+            let shown = self.is_visible(check, key)?;
             if !shown && *partitions {
                 return Err(SqlError::new(1748, "Found a row not matching the given partition set"));
             }

@@ -4,24 +4,23 @@
 //! program's SQL statements. For a procedure, the runner is the session. For a function or trigger, it
 //! executes them as part of the calling statement.
 
+mod assignments;
 mod signal;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use self::assignments::Conversions;
 use node_sql_catalog::catalog::ParameterMode;
 use node_sql_catalog::context::{KillSignal, SessionContext, Warning, WarningLevel};
-use node_sql_catalog::plan::{
-    AssignmentTarget, CallStatement, Query, SetItem, SetValue, Statement, StatementPlan,
-};
+use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
 use node_sql_catalog::schema::stored_program::{
     Block, CompiledRoutine, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
 };
 use node_sql_catalog::session::retry::MAX_ATTEMPTS;
-use node_sql_catalog::session::user_variable_type::UserVariableType;
 use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
-use node_sql_types::types::Value;
+use node_sql_types::types::{ColumnMeta, Value};
 
 use crate::connection::BindValues;
 use crate::diagnostics::get_diagnostics;
@@ -94,12 +93,19 @@ fn bind_locals(locals: &[Value]) -> BindValues<'_> {
     BindValues { locals, ..BindValues::default() }
 }
 
-/// Executes a CALL and returns the values of its OUT parameters with their targets.
+/// The final value of an OUT or INOUT parameter.
+pub(crate) struct OutParameter {
+    pub(crate) column: ColumnMeta,
+    pub(crate) target: AssignmentTarget,
+    pub(crate) value: Value,
+}
+
+/// Executes a CALL.
 pub(crate) fn call(
     call: &CallStatement,
     values: BindValues<'_>,
     runner: &mut dyn StatementRunner,
-) -> SqlResult<Vec<(AssignmentTarget, Value)>> {
+) -> SqlResult<Vec<OutParameter>> {
     let called = runner.procedure(&call.database, &call.name)?;
     let parameters = &called.routine.parameters;
     if parameters.len() != call.arguments.len() {
@@ -143,9 +149,10 @@ pub(crate) fn call(
         }
         let mut value = Value::Null;
         if parameter.mode != ParameterMode::Out {
-            value = runner
-                .evaluate(argument, values)
-                .map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
+            value = with_strict_mode(&called.program, &runner.context().clone(), || {
+                runner.evaluate(argument, values)
+            })
+            .map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
             has_side_effects |= argument.calls_stored_functions;
         }
         locals.push(called.program.convert_for_variable(locals.len(), value, runner.context())?);
@@ -154,7 +161,10 @@ pub(crate) fn call(
     let outs = parameters.iter().zip(targets).zip(locals);
     Ok(outs
         .filter(|((parameter, _), _)| parameter.mode != ParameterMode::In)
-        .filter_map(|((_, target), value)| Some((target?, value)))
+        .filter_map(|((parameter, target), value)| {
+            let column = ColumnMeta::expression(parameter.name.clone(), parameter.ty.clone());
+            Some(OutParameter { column, target: target?, value })
+        })
         .collect())
 }
 
@@ -168,15 +178,21 @@ enum ProgramControlFlow {
     Exit(usize),
 }
 
+struct OpenCursor {
+    columns: Arc<[ColumnMeta]>,
+    rows: RowBufferReader,
+}
+
 struct Interpreter<'p, 'r> {
     program: &'p StoredProgram,
     locals: &'r mut Vec<Value>,
     runner: &'r mut dyn StatementRunner,
-    cursors: Vec<Option<RowBufferReader>>,
+    cursors: Vec<Option<OpenCursor>>,
+    conversions: Conversions,
     /// The handlers of each active block, outermost first.
     active: Vec<&'p [ConditionHandler]>,
     /// The conditions that are currently being handled.
-    handled: Vec<SqlError>,
+    handled: Vec<(SqlError, WarningLevel)>,
     kill: Arc<KillSignal>,
 }
 
@@ -193,8 +209,16 @@ pub(crate) fn run(
     let session = runner.context().session.clone();
     session.lock().variables.enter_program(program.sql_mode);
     let kill = session.lock().kill.clone();
-    let mut run =
-        Interpreter { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new(), kill };
+    let mut run = Interpreter {
+        program,
+        locals,
+        runner,
+        cursors,
+        conversions: Conversions::default(),
+        active: Vec::new(),
+        handled: Vec::new(),
+        kill,
+    };
     let flow = run.run_statement(&program.body);
     session.lock().variables.exit_program();
     match flow? {
@@ -245,20 +269,23 @@ impl<'p> Interpreter<'p, '_> {
             }
             ProgramStatement::Leave(label) => Ok(ProgramControlFlow::Leave(label.clone())),
             ProgramStatement::Iterate(label) => Ok(ProgramControlFlow::Iterate(label.clone())),
-            ProgramStatement::Return(piece) => match self.with_strict_mode(|run| run.evaluate(piece)) {
-                Ok(value) => Ok(ProgramControlFlow::Return(value)),
-                Err(error) => self.handle_error(error),
-            },
-            leaf => match self.run_simple_statement(leaf) {
-                Ok(()) => match self.last_warning() {
-                    Some(warning) if matches!(leaf, ProgramStatement::Sql(_)) => {
-                        match self.find_handler(&warning, true) {
-                            Some(handler) => self.run_handler(handler, warning, WarningLevel::Warning),
-                            None => Ok(ProgramControlFlow::Next),
-                        }
-                    }
-                    _ => Ok(ProgramControlFlow::Next),
-                },
+            ProgramStatement::Return(piece) => {
+                self.runner.context().session.lock().clear_warnings();
+                self.with_strict_mode(|run| run.evaluate(piece))
+                    .map(ProgramControlFlow::Return)
+                    .or_else(|error| self.handle_error(error))
+            }
+            ProgramStatement::Sql(piece) => self.run_sql(piece),
+            ProgramStatement::Signal(signal) => {
+                let raised = self.signal(signal);
+                self.handle_signal(raised)
+            }
+            ProgramStatement::Resignal(signal) => {
+                let raised = self.resignal(signal.as_ref());
+                self.handle_signal(raised)
+            }
+            leaf => match self.run_cursor_statement(leaf) {
+                Ok(()) => Ok(ProgramControlFlow::Next),
                 Err(error) => self.handle_error(error),
             },
         }
@@ -282,11 +309,11 @@ impl<'p> Interpreter<'p, '_> {
 
     /// Initializes the declared variables of a block.
     fn declare(&mut self, slots: &[usize], default: Option<&SqlFragment>) -> SqlResult<()> {
-        let value = match default {
-            Some(default) => self.with_strict_mode(|run| run.evaluate(default))?,
-            None => Value::Null,
-        };
-        slots.iter().try_for_each(|slot| self.assign(*slot, value.clone()))
+        slots.iter().try_for_each(|slot| {
+            let value =
+                default.map_or(Ok(Value::Null), |default| self.with_strict_mode(|run| run.evaluate(default)));
+            self.assign(*slot, value)
+        })
     }
 
     fn run_block(&mut self, block: &'p Block) -> SqlResult<ProgramControlFlow> {
@@ -331,7 +358,7 @@ impl<'p> Interpreter<'p, '_> {
             }
             match self.run_statements(body)? {
                 ProgramControlFlow::Next => {}
-                ProgramControlFlow::Iterate(of) if label == Some(&of) => {}
+                ProgramControlFlow::Iterate(of) if label == Some(&of) => continue,
                 ProgramControlFlow::Leave(of) if label == Some(&of) => return Ok(ProgramControlFlow::Next),
                 other => return Ok(other),
             }
@@ -344,53 +371,69 @@ impl<'p> Interpreter<'p, '_> {
     }
 
     /// Finds the innermost block that has a handler for the condition. Returns that block's nesting depth and
-    /// its most specific matching handler.
-    fn find_handler(&self, error: &SqlError, warning: bool) -> Option<(usize, &'p ConditionHandler)> {
+    /// its most specific matching handler, or the first of equally specific ones.
+    fn find_handler(&self, error: &SqlError, level: WarningLevel) -> Option<(usize, &'p ConditionHandler)> {
         let best = |handlers: &'p [ConditionHandler]| {
             let fit = |handler: &&'p ConditionHandler| {
-                handler
-                    .conditions
-                    .iter()
-                    .filter_map(|condition| condition.match_priority(error, warning))
-                    .max()
+                handler.conditions.iter().filter_map(|condition| condition.match_priority(error, level)).max()
             };
-            handlers.iter().filter(|handler| fit(handler).is_some()).max_by_key(fit)
+            handlers.iter().rev().filter(|handler| fit(handler).is_some()).max_by_key(fit)
         };
         (0..self.active.len()).rev().find_map(|depth| Some((depth, best(self.active[depth])?)))
     }
 
-    /// Returns the statement's last warning as a condition for handlers.
-    fn last_warning(&self) -> Option<SqlError> {
+    /// Runs the handler for the statement's last warning that has one.
+    fn handle_warning(&mut self) -> SqlResult<ProgramControlFlow> {
         if self.active.iter().all(|handlers| handlers.is_empty()) {
-            return None;
+            return Ok(ProgramControlFlow::Next);
         }
-        let session = self.runner.context().session.lock();
         // Ignore the warning that a SET has no effect in Borealis. MySQL does not raise it, so stored
         // programs do not expect their handlers to run for it.
-        let handled =
-            |warning: &&Warning| warning.level == WarningLevel::Warning && warning.code != NO_EFFECT_WARNING;
-        let warning = session.warnings.iter().rfind(handled)?;
-        let Warning { code, sqlstate, message, condition_items: given, .. } = warning.clone();
-        Some(SqlError { sqlstate, condition_items: given, ..SqlError::new(code, message) })
+        let is_handled =
+            |warning: &&Warning| warning.level != WarningLevel::Error && warning.code != NO_EFFECT_WARNING;
+        let with_handler = |warning: &Warning| {
+            let Warning { level, code, sqlstate, message, condition_items } = warning.clone();
+            let condition = SqlError { sqlstate, condition_items, ..SqlError::new(code, message) };
+            Some((self.find_handler(&condition, level)?, condition, level))
+        };
+        let found = self
+            .runner
+            .context()
+            .session
+            .lock()
+            .warnings
+            .iter()
+            .rev()
+            .filter(is_handled)
+            .find_map(with_handler);
+        found.map_or(Ok(ProgramControlFlow::Next), |(handler, condition, level)| {
+            self.run_handler(handler, condition, level)
+        })
     }
 
-    /// Raises a non-error condition: passes it to a handler if there is one, and otherwise records a warning.
-    fn raise(&mut self, condition: SqlError) -> SqlResult<()> {
-        if self.find_handler(&condition, false).is_some() {
-            return Err(condition);
-        }
-        self.runner.context().session.lock().add_condition(WarningLevel::Warning, &condition);
-        Ok(())
+    /// Raises the condition of SIGNAL or RESIGNAL, or the error that occurred in building it.
+    fn handle_signal(
+        &mut self,
+        raised: SqlResult<(SqlError, WarningLevel)>,
+    ) -> SqlResult<ProgramControlFlow> {
+        let (condition, level) = match raised {
+            Ok((error, WarningLevel::Error)) | Err(error) => return self.handle_error(error),
+            Ok(warning) => warning,
+        };
+        self.runner.context().session.lock().add_condition(level, &condition);
+        self.find_handler(&condition, level)
+            .map_or(Ok(ProgramControlFlow::Next), |handler| self.run_handler(handler, condition, level))
     }
 
     /// Runs the handler for an error, or returns the error if there is none.
     fn handle_error(&mut self, error: SqlError) -> SqlResult<ProgramControlFlow> {
-        let Some(handler) = self.find_handler(&error, false).filter(|_| error.retry_reason().is_none())
+        let Some(handler) =
+            self.find_handler(&error, WarningLevel::Error).filter(|_| error.retry_reason().is_none())
         else {
             return Err(error);
         };
-        let level = condition_level(&error);
-        self.run_handler(handler, error, level)
+        self.runner.context().session.lock().row_count = -1;
+        self.run_handler(handler, error, WarningLevel::Error)
     }
 
     fn run_handler(
@@ -406,7 +449,7 @@ impl<'p> Interpreter<'p, '_> {
         }
         // Errors inside a handler go to the handlers of the enclosing blocks.
         let inner = self.active.split_off(depth);
-        self.handled.push(error);
+        self.handled.push((error, level));
         let flow = self.run_statement(&handler.step);
         self.handled.pop();
         self.active.extend(inner);
@@ -416,26 +459,29 @@ impl<'p> Interpreter<'p, '_> {
         }
     }
 
-    fn run_simple_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<()> {
+    fn run_cursor_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<()> {
         let not_open = || SqlError::new(1326, "Cursor is not open");
         match step {
             ProgramStatement::Open(cursor) => self.open_cursor(*cursor),
             ProgramStatement::Fetch(cursor, slots) => {
-                let tasks = self.cursors[*cursor].as_mut().ok_or_else(not_open)?;
-                let row = tasks.next()?.ok_or_else(no_data_condition)?.values;
+                let cursor = self.cursors[*cursor].as_mut().ok_or_else(not_open)?;
+                let columns = cursor.columns.clone();
+                let row = cursor.rows.next()?.ok_or_else(no_data_condition)?.values;
                 if row.len() != slots.len() {
                     return Err(SqlError::new(1328, "Incorrect number of FETCH variables"));
                 }
-                slots.iter().zip(row).try_for_each(|(slot, value)| self.assign(*slot, value))
+                slots
+                    .iter()
+                    .zip(row)
+                    .zip(columns.iter())
+                    .try_for_each(|((slot, value), column)| self.convert_and_assign(*slot, value, &column.ty))
             }
             ProgramStatement::Close(cursor) => match self.cursors[*cursor].take() {
                 Some(_) => Ok(()),
                 None => Err(not_open()),
             },
-            ProgramStatement::Signal(signal) => self.signal(signal),
-            ProgramStatement::Resignal(signal) => self.resignal(signal.as_ref()),
-            ProgramStatement::Sql(piece) => self.run_sql(piece),
-            _ => Err(SqlError::internal("expected a simple statement, found a compound one")),
+
+            _ => Err(SqlError::internal("expected OPEN, FETCH or CLOSE")),
         }
     }
 
@@ -450,7 +496,10 @@ impl<'p> Interpreter<'p, '_> {
             };
             let mut work = RowBuffer::default();
             run.runner.read(query, bind_locals(run.locals), &mut |row| work.push(0, &[], row))?;
-            run.cursors[cursor] = Some(work.into_reader());
+            run.cursors[cursor] = Some(OpenCursor {
+                columns: query.columns.iter().cloned().collect(),
+                rows: work.into_reader(),
+            });
             Ok(())
         })
     }
@@ -459,7 +508,7 @@ impl<'p> Interpreter<'p, '_> {
     fn run_with_retry<T>(
         &mut self,
         piece: &SqlFragment,
-        execute: impl Fn(&mut Self, &Statement) -> SqlResult<T>,
+        mut execute: impl FnMut(&mut Self, &Statement) -> SqlResult<T>,
     ) -> SqlResult<T> {
         let mut tries = 0;
         {
@@ -489,13 +538,28 @@ impl<'p> Interpreter<'p, '_> {
         result
     }
 
-    fn run_sql(&mut self, piece: &SqlFragment) -> SqlResult<()> {
-        self.run_with_retry(piece, |run, statement| {
-            if !statement.is_diagnostic() {
-                run.runner.context().session.lock().clear_warnings();
+    /// Runs a statement and handles its conditions. Each assignment of a SET counts as a statement.
+    fn run_sql(&mut self, piece: &SqlFragment) -> SqlResult<ProgramControlFlow> {
+        let (mut position, mut count) = (0, 1);
+        while position < count {
+            let result = self.run_with_retry(piece, |run, statement| {
+                if !statement.is_diagnostic() {
+                    run.runner.context().session.lock().clear_warnings();
+                }
+                let Statement::Set(items) = statement else { return run.execute_statement(statement) };
+                count = items.len();
+                items.get(position).map_or(Ok(()), |item| run.set_item(item))
+            });
+            let flow = match result {
+                Ok(()) => self.handle_warning()?,
+                Err(error) => self.handle_error(error)?,
+            };
+            if !matches!(flow, ProgramControlFlow::Next) {
+                return Ok(flow);
             }
-            run.execute_statement(statement)
-        })
+            position += 1;
+        }
+        Ok(ProgramControlFlow::Next)
     }
 
     fn execute_statement(&mut self, statement: &Statement) -> SqlResult<()> {
@@ -503,7 +567,7 @@ impl<'p> Interpreter<'p, '_> {
             Statement::GetDiagnostics(request) => {
                 let condition =
                     request.condition.as_ref().map(|number| self.query_single_value(number)).transpose()?;
-                let handled = self.handled.last();
+                let handled = self.handled.last().map(|(condition, _)| condition);
                 let answers = get_diagnostics(
                     request,
                     condition.as_ref(),
@@ -512,85 +576,16 @@ impl<'p> Interpreter<'p, '_> {
                 )?;
                 answers.into_iter().try_for_each(|(target, value)| self.set(&target, value))
             }
-            Statement::SelectInto(query, targets) => {
-                let mut found: Option<Vec<Value>> = None;
-                self.with_strict_mode(|run| {
-                    run.runner.read(query, bind_locals(run.locals), &mut |row| match found
-                        .replace(row.to_vec())
-                    {
-                        None => Ok(()),
-                        Some(_) => Err(SqlError::too_many_rows()),
-                    })
-                })?;
-                self.runner.context().session.lock().row_count = found.is_some().into();
-                let Some(row) = found else { return self.raise(no_data_condition()) };
-                let mut assignments = targets.iter().zip(row).zip(query.columns.iter());
-                assignments.try_for_each(|((target, value), column)| {
-                    self.set_typed(target, value, (&column.ty).into())
-                })
-            }
-            Statement::Set(items) => {
-                let before = (items.len() > 1).then(|| self.locals.clone());
-                let mut has_side_effects = false;
-                for item in items {
-                    if let Err(error) = self.set_item(item) {
-                        let error = if has_side_effects { error.without_retry() } else { error };
-                        if let Some(before) = before.filter(|_| error.retry_reason().is_some()) {
-                            *self.locals = before;
-                        }
-                        return Err(error);
-                    }
-                    has_side_effects |= item.has_irreversible_effects();
-                }
-                Ok(())
-            }
+            Statement::SelectInto(query, targets) => self.select_into(query, targets),
             Statement::CallProcedure(one) => {
                 let outs = call(one, bind_locals(self.locals), self.runner)?;
-                let called = self.runner.procedure(&one.database, &one.name)?;
-                let parameters = called.routine.parameters.iter().filter(|it| it.mode != ParameterMode::In);
-                parameters
-                    .zip(outs)
-                    .try_for_each(|(it, (target, value))| self.set_typed(&target, value, (&it.ty).into()))
+                outs.into_iter().try_for_each(|OutParameter { column, target, value }| match target {
+                    AssignmentTarget::Local(slot) => self.convert_and_assign(slot, value, &column.ty),
+                    _ => self.set_typed(&target, value, (&column.ty).into()),
+                })
             }
             other => self.runner.run(other, bind_locals(self.locals)),
         }
-    }
-
-    fn set_item(&mut self, item: &SetItem) -> SqlResult<()> {
-        match item {
-            SetItem::Local { target, value } => {
-                let value = match value {
-                    SetValue::Constant(value) => value.clone(),
-                    SetValue::Default => Value::Null,
-                    SetValue::Expression(query) => {
-                        self.with_strict_mode(|run| run.query_single_value(query))?
-                    }
-                };
-                self.set(target, value)
-            }
-            other => self.runner.run(&Statement::Set(vec![other.clone()]), bind_locals(self.locals)),
-        }
-    }
-
-    fn set(&mut self, target: &AssignmentTarget, value: Value) -> SqlResult<()> {
-        self.set_typed(target, value, UserVariableType::default())
-    }
-
-    fn set_typed(&mut self, target: &AssignmentTarget, value: Value, ty: UserVariableType) -> SqlResult<()> {
-        match target {
-            AssignmentTarget::Local(slot) => self.assign(*slot, value),
-            AssignmentTarget::Parameter(_) => {
-                Err(SqlError::internal("a statement parameter cannot be assigned inside a stored program"))
-            }
-            AssignmentTarget::User(name) => {
-                self.runner.context().session.lock().set_user_variable(name, value, ty)
-            }
-        }
-    }
-
-    fn assign(&mut self, slot: usize, value: Value) -> SqlResult<()> {
-        self.locals[slot] = self.program.convert_for_variable(slot, value, self.runner.context())?;
-        Ok(())
     }
 
     fn query_single_value(&mut self, query: &Query) -> SqlResult<Value> {
@@ -605,18 +600,9 @@ impl<'p> Interpreter<'p, '_> {
         })
     }
 
-    /// Evaluates a value for a program variable. In strict mode, conditions that would be warnings become
-    /// errors.
     fn with_strict_mode<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
-        let strict = self.program.sql_mode.is_strict();
-        let outer = std::mem::replace(&mut self.runner.context().session.lock().statement.strict_dml, strict);
-        let result = read(self);
-        let mut session = self.runner.context().session.lock();
-        session.statement.strict_dml = outer;
-        match session.statement.error.take_if(|_| strict) {
-            Some(error) => Err(error),
-            None => result,
-        }
+        let context = self.runner.context().clone();
+        with_strict_mode(self.program, &context, || read(self))
     }
 
     fn evaluate_condition(&mut self, piece: &SqlFragment) -> SqlResult<bool> {
@@ -624,6 +610,16 @@ impl<'p> Interpreter<'p, '_> {
     }
 }
 
-fn condition_level(condition: &SqlError) -> WarningLevel {
-    if condition.sqlstate.starts_with("01") { WarningLevel::Warning } else { WarningLevel::Error }
+/// Evaluates a value for a program's variable. In strict mode, conditions that would be warnings become errors.
+fn with_strict_mode<T>(
+    program: &StoredProgram,
+    context: &SessionContext,
+    read: impl FnOnce() -> SqlResult<T>,
+) -> SqlResult<T> {
+    let strict = program.sql_mode.is_strict();
+    let outer = std::mem::replace(&mut context.session.lock().statement.strict_dml, strict);
+    let result = read();
+    let mut session = context.session.lock();
+    session.statement.strict_dml = outer;
+    session.statement.error.take_if(|_| strict).map_or(result, Err)
 }

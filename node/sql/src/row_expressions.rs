@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::plan::Query;
+use node_sql_catalog::plan::{BindParameterSource, Query};
 use node_sql_frontend::{translate_for_column, translate_row_expression};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -73,6 +73,16 @@ impl RowExpressions {
             partition_check,
             virtual_columns: VirtualColumns::new(table, engine)?,
         }))
+    }
+
+    pub(crate) fn reads_column(&self, position: usize) -> bool {
+        let of_columns = self.defaults.iter().chain(&self.generated).map(|(_, query)| query);
+        let queries = of_columns
+            .chain(self.checks.iter().map(|(_, query)| query))
+            .chain(self.partition_check.iter().map(|(fits, _)| fits));
+        queries
+            .flat_map(|query| &query.binds)
+            .any(|bind| matches!(bind, BindParameterSource::Old(at) if *at == position))
     }
 
     /// Evaluates a column's default expression against the other columns of the row.

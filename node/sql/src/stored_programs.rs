@@ -1,6 +1,5 @@
 //! Execution of stored functions and triggers, which run inside a statement and its transaction.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::AccountName;
@@ -8,6 +7,7 @@ use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, StatementPlan, Transaction};
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
+use node_sql_catalog::session::caller_state::CallerState;
 use node_sql_catalog::storage::row_store::Savepoint;
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_frontend::{TranslateContext, translate_program_statement};
@@ -27,15 +27,14 @@ pub(crate) struct FunctionOrTriggerRunner<'a> {
     view: &'a SchemaView,
     /// The savepoints that the stored function or trigger has created. It cannot see those of its caller.
     savepoints: Vec<(String, Savepoint)>,
-    /// The values that the calling expression has saved, in slots that this program's statements use too.
-    caller_values: HashMap<i64, Value>,
+    caller: CallerState,
 }
 
 impl Drop for FunctionOrTriggerRunner<'_> {
     fn drop(&mut self) {
         let mut session = self.engine.context.session.lock();
         session.variables.exit_program();
-        session.statement.saved_values = std::mem::take(&mut self.caller_values);
+        std::mem::take(&mut self.caller).restore(&mut session);
     }
 }
 
@@ -43,12 +42,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
     pub(crate) fn new(engine: &'a QueryEngine, view: &'a SchemaView) -> Self {
         let mut session = engine.context.session.lock();
         session.variables.enter_function();
-        Self {
-            engine,
-            view,
-            savepoints: Vec::new(),
-            caller_values: std::mem::take(&mut session.statement.saved_values),
-        }
+        Self { engine, view, savepoints: Vec::new(), caller: CallerState::save(&mut session) }
     }
 
     /// Runs `body` with the subqueries of an expression, or with the consistent reads of a SELECT statement.
@@ -212,14 +206,14 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
                 }
                 let mark = with_txn(&self.engine.slot, |txn| Ok(txn.savepoint()))?;
                 let changed = DmlExecutor::new(self.engine, self.view, values).execute(statement);
-                if changed.is_err() {
-                    // Roll back the failed statement, because a handler may continue the program.
+                // If a handler continues the program, MySQL keeps the rows that the statement changed before it failed.
+                if changed.as_ref().is_err_and(|error| error.retry_reason().is_some()) {
                     with_txn(&self.engine.slot, |txn| {
                         txn.rollback_to(mark);
                         Ok(())
                     })?;
                 }
-                changed.map(|_| ())
+                return changed.map(|changed| changed.record(&mut self.engine.context.session.lock()));
             }
             Statement::Do(query) => self.engine.query(query, values, true, &mut |_| Ok(())).map(|_| ()),
             Statement::Set(items) => items.iter().try_for_each(|item| self.set(item, values)),
@@ -233,7 +227,9 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
             }
             Statement::Flush { .. } => Err(SqlError::not_allowed_in_function_or_trigger("FLUSH")),
             _ => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
-        }
+        }?;
+        self.engine.context.session.lock().row_count = 0;
+        Ok(())
     }
     fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {
         match reason {

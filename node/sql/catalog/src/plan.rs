@@ -404,6 +404,8 @@ pub struct Insert {
     pub columns: Vec<usize>,
     pub source: InsertSource,
     pub on_duplicate: Option<Box<OnDuplicateKeyUpdate>>,
+    /// For REPLACE into a view, tests whether a row is in the view, like [`ViewOrPartitionChecks::checks`].
+    pub replace_filter: Option<Box<Query>>,
     pub write_filter: Option<ViewOrPartitionChecks>,
 }
 

@@ -1,5 +1,6 @@
 //! State that sessions hold while they run statements: locks, XA transactions, retries and forwarding.
 
+pub mod caller_state;
 pub mod cluster_locks;
 pub mod deadlock_log;
 pub mod forwarding;

@@ -1,7 +1,7 @@
 //! Binding of INSERT, UPDATE and DELETE: plans the queries that find the affected rows and compute their new
 //! values.
 
-mod assignment;
+pub(crate) mod assignment;
 mod update;
 
 use std::sync::Arc;
@@ -43,9 +43,14 @@ impl Binder<'_> {
         let named = self.resolve_visible_table("INSERT", &insert.table)?;
         self.output.accesses.record_insert_target(&named, self.ctx.session);
         let view = named.view.is_some().then(|| named.clone());
+        let mut replace_filter = None;
         let (table, through, columns) = match named.view {
             Some(_) => {
                 let (table, through) = self.resolve_insert_base_table(&named, insert.columns.as_deref())?;
+                if insert.kind == InsertKind::Replace {
+                    replace_filter =
+                        self.plan_row_in_view_check(&table_ref_for(&named), table.id)?.map(Box::new);
+                }
                 let columns = match &insert.columns {
                     Some(_) => resolve_insert_columns(&table, insert.columns.as_deref())?,
                     None => named.columns.iter().filter_map(|column| table.column(&column.name)).collect(),
@@ -92,7 +97,7 @@ impl Binder<'_> {
                     return Err(SqlError::column_count(1));
                 }
                 let types: Vec<&ColumnType> = columns.iter().map(|c| &table.columns[*c].ty).collect();
-                let sql = self.coerce_rows_for_assignment(&query, &rows, &types);
+                let sql = self.coerce_rows_for_assignment(&query, &mut rows, &types);
                 let types = rows.columns.split_off(columns.len()).into_iter().map(|meta| meta.ty);
                 selected = source_columns.into_iter().zip(types).collect();
                 InsertSource::Select(self.finish_query(&sql, rows.columns))
@@ -108,7 +113,15 @@ impl Binder<'_> {
         // reload the base table's real definition.
         let table = if view.is_some() { self.reload_table_definition(&table)? } else { table };
         let (kind, columns) = (insert.kind, all_columns);
-        Ok(Statement::Insert(Insert { table, kind, columns, source, on_duplicate, write_filter: through }))
+        Ok(Statement::Insert(Insert {
+            table,
+            kind,
+            columns,
+            source,
+            on_duplicate,
+            replace_filter,
+            write_filter: through,
+        }))
     }
 
     /// Records the privileges that an INSERT into these columns needs. An empty column list means all

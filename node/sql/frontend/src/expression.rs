@@ -325,7 +325,7 @@ impl Binder<'_> {
             // current value.
             return TypedExpr { digits: DecimalScale::Dynamic, ..TypedExpr::new(sql, decimal(65, 30)) };
         }
-        let value = self.ctx.session.user_variables.get(name);
+        let value = self.ctx.session.user_variable(name);
         let ty = value.and_then(type_of_number).unwrap_or(match value {
             Some(Value::Bytes(_)) => ColumnType::Blob(LobKind::Long),
             _ => ColumnType::Text {

@@ -3,11 +3,12 @@
 //! A user variable has no type of its own, so for one these functions take [`ColumnType::Null`].
 
 use node_sql_catalog::plan::Query;
-use node_sql_parser::ast::{Expr, IntoTarget, Query as AstQuery};
+use node_sql_parser::ast::{Expr, IntoTarget, Query as AstQuery, QueryBody};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::{ColumnMeta, ColumnType};
 
 use crate::binder::Binder;
+use crate::dml::assignment::convert_hex_literals;
 use crate::query::select::SelectOptions;
 use crate::scope::Scope;
 use crate::sql::sql;
@@ -32,8 +33,12 @@ impl Binder<'_> {
         let targets = query.into.iter().map(|target| type_of(target).unwrap_or(ColumnType::Null));
         let types: Vec<_> = targets.chain(self.input.assigned_type.clone()).collect();
         let unrounded = types.iter().any(|ty| ty.collation().is_none());
-        let rows = self.bind_query(query, SelectOptions { unrounded, ..SelectOptions::default() })?;
-        let sql = self.coerce_rows_for_assignment(query, &rows, &types.iter().collect::<Vec<_>>());
+        let mut query = query.clone();
+        if let QueryBody::Select(select) = &mut query.body {
+            convert_hex_literals(&mut select.items, types.iter());
+        }
+        let mut rows = self.bind_query(&query, SelectOptions { unrounded, ..SelectOptions::default() })?;
+        let sql = self.coerce_rows_for_assignment(&query, &mut rows, &types.iter().collect::<Vec<_>>());
         Ok(self.finish_query(&sql, rows.columns))
     }
 }

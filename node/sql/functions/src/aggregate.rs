@@ -244,14 +244,14 @@ const MAX_BUFFERED_BYTES: usize = 64 << 20;
 impl Aggregate for GroupConcat {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let (separator, mode, positions) = (args.bytes(0)?, args.text(1)?, (2..args.len()).step_by(2));
-        let parts = positions.clone().map(|at| args.bytes(at)).collect::<FunctionResult<Vec<_>>>()?;
-        args.check_memory_limit(parts.iter().map(|part| part.len()).sum())?;
-        let value = parts.concat();
+        let mut value = args.bytes(2)?;
+        for at in positions.clone().skip(1) {
+            let part = args.bytes(at)?;
+            args.check_memory_limit(value.len() + part.len())?;
+            value.to_mut().extend_from_slice(&part);
+        }
         let key = || -> FunctionResult<RowKey> {
-            positions
-                .zip(&parts)
-                .map(|(at, text)| Ok(sort_key(args.get(at), text, &args.text(at + 1)?)))
-                .collect()
+            positions.map(|at| Ok(sort_key(args.get(at), &args.bytes(at)?, &args.text(at + 1)?))).collect()
         };
         if self.buffered_bytes >= MAX_BUFFERED_BYTES {
             self.truncated = true;
@@ -270,12 +270,12 @@ impl Aggregate for GroupConcat {
             if self.sorted.contains_key(&key) {
                 self.buffered_bytes = before;
             }
-            self.sorted.entry(key).or_insert(value);
+            self.sorted.entry(key).or_insert_with(|| value.into_owned());
             self.separator = separator.into_owned();
             return Ok(());
         }
         match &mut self.text {
-            None => self.text = Some(value),
+            None => self.text = Some(value.into_owned()),
             Some(text) => {
                 text.extend_from_slice(&separator);
                 text.extend_from_slice(&value);

@@ -179,7 +179,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
 ];
 
 const MICROS_PER_SECOND: i64 = 1_000_000;
-const MICROS_PER_DAY: i64 = 86_400 * MICROS_PER_SECOND;
+pub(super) const MICROS_PER_DAY: i64 = 86_400 * MICROS_PER_SECOND;
 
 /// Returns whether a string has the canonical TIME format, `[-]HH:MM:SS[.f]`.
 pub(super) fn is_canonical_time(text: &str) -> bool {

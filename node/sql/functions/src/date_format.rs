@@ -382,7 +382,10 @@ fn str_to_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (kind, shown) = match &*kind {
         "t" => (
             "time",
-            format_time(i64::from(at.day) * 86_400_000_000 + at.time_micros(), precision_arg(args, 3)),
+            format_time(
+                i64::from(at.day) * super::date::MICROS_PER_DAY + at.time_micros(),
+                precision_arg(args, 3),
+            ),
         ),
         "d" => ("date", at.format_date()),
         _ => ("datetime", at.format(precision_arg(args, 3))),

@@ -43,14 +43,17 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         json_modify(args, JsonModifyMode::Insert)
     }),
     function("json_keys(json[, json]) json?, of document", |args, _| {
-        let Json::Object(map) = document_at_path(args)? else { return Err(NullOrError::Null) };
+        let Json::Object(map) = document_at_path(args, |_| Err(SqlError::invalid_json_path_wildcard()))?
+        else {
+            return Err(NullOrError::Null);
+        };
         json_result(
             args,
             &Json::Array(sorted_members(&map).into_iter().map(|(key, _)| key.as_str().into()).collect()),
         )
     }),
     function("json_length(document[, document]) int?, of document", |args, _| {
-        Ok(Value::Int(match document_at_path(args)? {
+        Ok(Value::Int(match document_at_path(args, |count| Ok(Json::Array(vec![Json::Null; count])))? {
             Json::Array(items) => items.len() as i64,
             Json::Object(map) => map.len() as i64,
             _ => 1,
@@ -446,7 +449,8 @@ fn contains_recursive(target: &Json, candidate: &Json, kill: &KillSignal) -> boo
 }
 
 /// Returns the document, or the value selected by the optional path in the second argument.
-fn document_at_path(args: &Args<'_>) -> FunctionResult<Json> {
+/// `on_wildcard` gets the number of values that a path with a wildcard selects.
+fn document_at_path(args: &Args<'_>, on_wildcard: fn(usize) -> SqlResult<Json>) -> FunctionResult<Json> {
     let document = document(args, 0)?;
     if args.len() < 2 {
         return Ok(document);
@@ -455,9 +459,7 @@ fn document_at_path(args: &Args<'_>) -> FunctionResult<Json> {
     match find_by_path(&document, &path, args.kill_signal())?[..] {
         [] => Err(NullOrError::Null),
         [only] if path_selects_one_value(&path) => Ok(only.clone()),
-        // Only their number is needed.
-        ref all if args.name() == "json_length" => Ok(Json::Array(vec![Json::Null; all.len()])),
-        _ => Err(SqlError::invalid_json_path_wildcard().into()),
+        ref all => Ok(on_wildcard(all.len())?),
     }
 }
 

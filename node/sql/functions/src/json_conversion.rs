@@ -8,7 +8,7 @@ use node_sql_types::json::{Json, JsonNumber};
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
 use node_sql_types::temporal::{AllowedZeroDates, parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::time_zone::SqlTimeZone;
-use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_sql_types::types::{ColumnType, Value};
 
 use super::json::document;
 use super::json_path::{find_by_path, parse_path};
@@ -37,6 +37,21 @@ fn numeric_text(value: Json) -> Value {
         Json::String(text) => text.into(),
         number @ Json::Numeric(_) => number.to_string().into(),
         _ => "0".into(),
+    }
+}
+
+const TEMPORAL: &str = "DATE/TIME/DATETIME/TIMESTAMP";
+
+/// Returns MySQL's name for the conversion of a JSON scalar to a type, or `None` if it is converted as text.
+pub fn json_conversion_kind(ty: &ColumnType) -> Option<&'static str> {
+    match ty {
+        ColumnType::Int { .. } | ColumnType::Year | ColumnType::Bit(_) => Some("INTEGER"),
+        ColumnType::Decimal { .. } => Some("DECIMAL"),
+        ColumnType::Float { .. } | ColumnType::Double { .. } => Some("DOUBLE"),
+        ColumnType::Date | ColumnType::Time(_) | ColumnType::DateTime(_) | ColumnType::Timestamp(_) => {
+            Some(TEMPORAL)
+        }
+        _ => None,
     }
 }
 
@@ -81,20 +96,13 @@ fn json_for_column(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 /// Converts a value for JSON_TABLE or JSON_VALUE, and fails unless it fits the type.
 pub(super) fn convert_json(value: &Json, name: &str, ty: &ColumnType) -> SqlResult<Value> {
-    let kind = match (ty.storage_class(), value) {
+    let kind = match (json_conversion_kind(ty), value) {
         (_, Json::Null) => return Ok(Value::Null),
         _ if *ty == ColumnType::Json => return Ok(value.to_string().into()),
-        (StorageClass::Integer, _) => "INTEGER",
-        (StorageClass::Decimal, _) => "DECIMAL",
-        (StorageClass::Real, _) => "DOUBLE",
-        (_, Json::String(text)) => return convert_strictly(text.as_str().into(), name, ty),
-        _ if matches!(
-            ty,
-            ColumnType::Date | ColumnType::Time(_) | ColumnType::DateTime(_) | ColumnType::Timestamp(_)
-        ) =>
-        {
-            "DATE/TIME/DATETIME/TIMESTAMP"
+        (None | Some(TEMPORAL), Json::String(text)) => {
+            return convert_strictly(text.as_str().into(), name, ty);
         }
+        (Some(kind), _) => kind,
         _ => return convert_strictly(value.to_string().into(), name, ty),
     };
     match convert_scalar(value.clone(), kind) {

@@ -49,6 +49,7 @@ pub use date_format::max_formatted_length;
 pub use division::quotient_scale;
 pub use flate2::Crc;
 pub use hashing::base64;
+pub use json_conversion::json_conversion_kind;
 pub use json_table::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 pub use signature::{
     ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,

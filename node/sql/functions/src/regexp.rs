@@ -20,12 +20,15 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("regexp_instr", regexp_instr),
     ("regexp_like", |args, _| {
         let text = args.text(1)?;
-        Ok(compiled_pattern(args, 3)?.is_match(&*text).map_err(|_| SqlError::regexp_time_out())?.into())
+        Ok(compiled_pattern(args, &text, 3)?
+            .is_match(&*text)
+            .map_err(|_| SqlError::regexp_time_out())?
+            .into())
     }),
     ("regexp_replace", regexp_replace),
     ("regexp_substr", |args, _| {
         let text = args.text(1)?;
-        let found = find_occurrence(args, &text, 3, 5)?;
+        let found = find_occurrence(args, &text, 5, false)?;
         Ok(found.map(|(begin, end)| &text[begin..end]).into())
     }),
 ];
@@ -48,12 +51,12 @@ thread_local! {
 }
 
 /// Returns the compiled pattern of a call. `match_type_arg` is the index of its optional match type argument.
-fn compiled_pattern(args: &Args<'_>, match_type_arg: usize) -> FunctionResult<Rc<Regex>> {
+fn compiled_pattern(args: &Args<'_>, text: &str, match_type_arg: usize) -> FunctionResult<Rc<Regex>> {
     let (pattern, mut flags) = (args.text(2)?, args.text(0)?.into_owned());
     if args.len() > match_type_arg {
         flags.push_str(&args.text(match_type_arg)?);
     }
-    let has_line_mode = needs_line_mode(&args.text(1)?);
+    let has_line_mode = needs_line_mode(text);
     CACHE.with_borrow_mut(|cache| {
         let is_same = |it: &&CachedRegex| {
             it.compiled_pattern == *pattern && it.flags == flags && it.has_line_mode == has_line_mode
@@ -144,19 +147,18 @@ fn search_start_offset(args: &Args<'_>, text: &str, at: usize) -> FunctionResult
         .ok_or_else(SqlError::regexp_index_outofbounds_error)?)
 }
 
-/// Returns the byte range of the requested occurrence of the pattern. The SQL argument at index `from` holds
-/// the start position, and the next one holds the occurrence number.
+/// Returns the byte range of the requested occurrence of the pattern. Arguments 3 and 4 are the start position
+/// and the occurrence number. With `hides_prefix`, anchors and lookbehind do not see the text before the start.
 fn find_occurrence(
     args: &Args<'_>,
     text: &str,
-    from: usize,
     match_type_arg: usize,
+    hides_prefix: bool,
 ) -> FunctionResult<Option<(usize, usize)>> {
-    let regex = compiled_pattern(args, match_type_arg)?;
-    let begin = search_start_offset(args, text, from)?;
-    let number = if args.len() > from + 1 { args.int(from + 1)?.max(1) } else { 1 };
-    // Only REGEXP_INSTR hides the text before the start from anchors and lookbehind.
-    let hidden = if args.name() == "regexp_instr" { begin } else { 0 };
+    let regex = compiled_pattern(args, text, match_type_arg)?;
+    let begin = search_start_offset(args, text, 3)?;
+    let number = if args.len() > 4 { args.int(4)?.max(1) } else { 1 };
+    let hidden = if hides_prefix { begin } else { 0 };
     let (text, mut from, mut range) = (&text[hidden..], begin - hidden, None);
     for _ in 0..number {
         args.kill_signal().check()?;
@@ -177,7 +179,7 @@ fn next_search_offset(text: &str, found: std::ops::Range<usize>) -> usize {
 /// type)`.
 fn regexp_instr(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let text = args.text(1)?;
-    let found = find_occurrence(args, &text, 3, 6)?;
+    let found = find_occurrence(args, &text, 6, true)?;
     let return_option = if args.len() > 5 { args.int(5)? } else { 0 };
     if !matches!(return_option, 0 | 1) {
         let text = "Incorrect arguments to regexp_instr: return_option must be 1 or 0.";
@@ -192,7 +194,7 @@ fn regexp_instr(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 /// occurrences are replaced.
 fn regexp_replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (text, new) = (args.text(1)?, args.text(3)?);
-    let regex = compiled_pattern(args, 6)?;
+    let regex = compiled_pattern(args, &text, 6)?;
     let mut from = search_start_offset(args, &text, 4)?;
     let number = if args.len() > 5 { args.int(5)?.max(0) } else { 0 };
     let (mut out, mut copied, mut count) = (String::new(), 0, 0);

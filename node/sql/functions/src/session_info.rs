@@ -108,7 +108,7 @@ pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
     }),
     ("system_variable", system_variable),
     ("user_variable", |args, ctx| {
-        Ok(ctx.session.lock().user_variables.get(&*args.text(0)?).cloned().map(to_sqlite_value).into())
+        Ok(ctx.session.lock().user_variable(&args.text(0)?).cloned().map(to_sqlite_value).into())
     }),
 ];
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::TableName;
+use node_sql_catalog::plan::{Query, TableName};
 use node_sql_catalog::storage::catalog_rows::{key_after, table_key};
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
@@ -19,7 +19,7 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 use super::check_table::is_valid_for_type;
 use super::{BATCH_KEYS, DEADLOCK, DdlExecutor, RETRIES_MAX, decode_table_definition};
 use crate::dml::{current_time, row_in_time_zone};
-use crate::row_expressions::RowExpressions;
+use crate::row_expressions::{RowExpressions, evaluate_on_row};
 use crate::rows::RowWriter;
 use crate::virtual_table::SharedTxnState;
 
@@ -47,7 +47,12 @@ impl DdlExecutor<'_> {
         // Match columns by id, which survives a rename.
         let source = |column: &ColumnDef| old.columns.iter().position(|before| before.id == column.id);
         let sources: Vec<Option<usize>> = new.columns.iter().map(source).collect();
-        let new = &Arc::new(new.clone());
+        let (old, new) = (&Arc::new(old.clone()), &Arc::new(new.clone()));
+        let type_changes = new
+            .columns
+            .iter()
+            .map(|column| self.plan_type_change(old, column))
+            .collect::<SqlResult<Vec<_>>>()?;
         let rules = RowExpressions::for_table(new, self.engine, self.catalog)?;
         let (mut rest, mut batch, mut number) = (index_range(old.id, ROW_INDEX), 16, 0);
         let zero_is_a_value = {
@@ -60,17 +65,25 @@ impl DdlExecutor<'_> {
             for (_, row) in rows {
                 number += 1;
                 let row = decode_row(old, &row)?;
-                let cells = new.columns.iter().zip(&sources).map(|(column, source)| match source {
+                let convert = |position: usize, column, type_change: &Option<Query>| {
+                    let (value, mode) = (&row[position], (number, zeros));
+                    match type_change {
+                        Some(query) => self.coerce_changed_value(
+                            evaluate_on_row(self.engine, query, &row_in_time_zone(old, &row, self.zone))?,
+                            column,
+                            mode,
+                        ),
+                        None => self.convert_column_value(&old.columns[position], column, value, mode),
+                    }
+                };
+                let columns = new.columns.iter().zip(&sources).zip(&type_changes);
+                let cells = columns.map(|((column, source), type_change)| match source {
                     Some(position) if column.auto_increment && !old.columns[*position].auto_increment => {
                         let before = &row[*position];
-                        let value = match before {
-                            Value::Null => Value::Int(0),
-                            _ => self.convert_column_value(
-                                &old.columns[*position],
-                                column,
-                                before,
-                                (number, zeros),
-                            )?,
+                        let value = if before.is_null() {
+                            Value::Int(0)
+                        } else {
+                            convert(*position, column, type_change)?
                         };
                         let is_missing = before.is_null() || value == Value::Int(0) && !zero_is_a_value;
                         let value = if is_missing { Value::Int(largest + 1) } else { value };
@@ -81,12 +94,7 @@ impl DdlExecutor<'_> {
                     }
                     // Generated columns are computed below.
                     Some(_) if column.generated.is_some() => Ok(Value::Null),
-                    Some(position) => self.convert_column_value(
-                        &old.columns[*position],
-                        column,
-                        &row[*position],
-                        (number, zeros),
-                    ),
+                    Some(position) => convert(*position, column, type_change),
                     None if column.auto_increment => Ok(Value::Int(number as i64)),
                     None if column.generated.is_some() => Ok(Value::Null),
                     None => self.new_column_value(column, number),
@@ -147,20 +155,10 @@ impl DdlExecutor<'_> {
         if before.ty == column.ty && !may_be_refused && is_valid_for_type(value, &column.ty) {
             return Ok(value.clone());
         }
-        let is_number = !matches!(column.ty.storage_class(), StorageClass::Text | StorageClass::Blob);
+
         let value = match (&before.ty, value) {
             (ColumnType::Timestamp(fsp), Value::Text(text)) => {
                 Value::Text(format_timestamp_in_zone(text, *fsp, self.zone))
-            }
-            (ColumnType::Enum { labels, .. }, Value::Text(text)) if is_number => {
-                Value::Int((1..).zip(labels).find(|(_, label)| *label == text).map_or(0, |(index, _)| index))
-            }
-            (ColumnType::Set { labels, .. }, Value::Text(text)) if is_number => {
-                let members = labels
-                    .iter()
-                    .enumerate()
-                    .filter(|(_, label)| text.split(',').any(|member| member == *label));
-                Value::UInt(members.map(|(bit, _)| 1 << bit).sum())
             }
             // Converting to a binary type keeps the string's bytes in its old character set.
             (ty, Value::Text(text)) if column.ty.storage_class() == StorageClass::Blob => {
@@ -170,7 +168,23 @@ impl DdlExecutor<'_> {
             }
             _ => value.clone(),
         };
-        self.coerce_value(value, column, (row, zeros))
+        self.coerce_changed_value(value, column, (row, zeros))
+    }
+
+    /// Unlike INSERT, ALTER TABLE reads a string as a number for a BIT column.
+    fn coerce_changed_value(
+        &self,
+        mut value: Value,
+        column: &ColumnDef,
+        mode: (usize, AllowedZeroDates),
+    ) -> SqlResult<Value> {
+        if matches!(column.ty, ColumnType::Bit(_))
+            && matches!(value, Value::Text(_) | Value::Bytes(_) | Value::Double(_))
+        {
+            value =
+                self.coerce_value(value, &ColumnDef::new(&column.name, ColumnType::BIGINT_UNSIGNED), mode)?;
+        }
+        self.coerce_value(value, column, mode)
     }
 
     fn coerce_value(

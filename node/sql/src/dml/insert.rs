@@ -14,6 +14,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
 
 use super::load_data::LoadDataState;
+use super::update::RowUpdate;
 use super::{
     DmlExecutor, DmlResult, auto_increment_exhausted_error, generated_column_error, has_before_trigger,
     is_same_row, row_in_time_zone,
@@ -113,109 +114,142 @@ impl DmlExecutor<'_> {
         state: &mut InsertState,
     ) -> SqlResult<()> {
         let table = &insert.table;
-        let strict = self.strict && insert.kind != InsertKind::Ignore;
+        let strict = self.is_strict(insert.kind == InsertKind::Ignore);
         let mut given: Vec<Option<Value>> = vec![None; table.columns.len()];
         for (&column, value) in insert.columns.iter().zip(values.by_ref()) {
             // Reject a value for a generated column before an AUTO_INCREMENT value is consumed.
             if value.is_some() && table.columns[column].generated.is_some() {
                 return Err(generated_column_error(table, &table.columns[column]));
             }
-            given[column] = value;
+            // DEFAULT is 0 for an AUTO_INCREMENT column, which NO_AUTO_VALUE_ON_ZERO stores.
+            let is_zero = table.columns[column].auto_increment && state.file.is_none();
+            given[column] = value.or_else(|| is_zero.then_some(Value::Int(0)));
         }
         state.selected = values.flatten().collect();
         state.row_number += 1;
         state.generated = None;
-        let (mut row, automatic) = self.build_row(insert, given, strict, state)?;
+        let (mut row, deferred) = self.build_row(insert, given, strict, state)?;
         self.warn_missing_fields(state);
-        let affected = state.affected;
-        let kept = self.apply_with_ignore(insert.kind == InsertKind::Ignore, || {
-            self.fire_triggers(table, (TriggerEvent::Insert, true), &[], &mut row, state.row_number)?;
-            if let Some((position, missing)) = automatic {
-                let column = &table.columns[position];
-                let value = std::mem::replace(&mut row[position], Value::Null);
-                let value = (!missing || value != implicit_default(&column.ty)).then_some(value);
-                row[position] = self.auto_increment(table, column, value, strict, state)?;
+        self.fire_triggers(table, (TriggerEvent::Insert, true), &[], &mut row, state.row_number)?;
+        let mut pending_id = None;
+        for (position, given) in deferred {
+            let column = &table.columns[position];
+            if column.auto_increment {
+                let is_given = given.is_some() || row[position] != implicit_default(&column.ty);
+                pending_id = Some((position, is_given));
+            } else if row[position].is_null() {
+                row[position] = self.column_value(insert, position, given, strict, state)?;
             }
-            self.finalize_row(table, &mut row, (state.row_number, strict))?;
-            self.insert_row(insert, row, state)
-        });
-        if kept?.is_none() {
-            state.affected = affected;
         }
+        let checked = self.write_row(insert.kind == InsertKind::Ignore, || {
+            self.check_and_assign_id(table, &mut row, pending_id, strict, state)
+        })?;
+        checked.map_or(Ok(()), |()| self.insert_row(insert, row, state))
+    }
+
+    /// Checks a new row and generates its AUTO_INCREMENT value. As in MySQL, an invalid row does not consume a value,
+    /// unless a check needs it. `pending_id` has the column's position and whether the row has a value for it.
+    fn check_and_assign_id(
+        &self,
+        table: &Arc<TableDef>,
+        row: &mut [Value],
+        pending_id: Option<(usize, bool)>,
+        strict: bool,
+        state: &mut InsertState,
+    ) -> SqlResult<()> {
+        let mode = (state.row_number, strict);
+        let Some((position, is_given)) = pending_id else { return self.finalize_row(table, row, mode) };
+        let column = &table.columns[position];
+        let given = is_given.then(|| std::mem::replace(&mut row[position], implicit_default(&column.ty)));
+        if self.is_read_by_row_expressions(table, position)? {
+            row[position] = self.auto_increment(table, column, given, strict, state)?;
+            return self.finalize_row(table, row, mode);
+        }
+        self.finalize_row(table, row, mode)?;
+        row[position] = self.auto_increment(table, column, given, strict, state)?;
         Ok(())
     }
 
-    /// Builds the row to insert from the supplied values and the column defaults. If the table has BEFORE
-    /// INSERT triggers, the AUTO_INCREMENT value is generated only after they have run, because they may fill
-    /// in missing values.
-    pub(super) fn build_row(
+    fn is_read_by_row_expressions(&self, table: &Arc<TableDef>, position: usize) -> SqlResult<bool> {
+        self.with_row_expressions(table, |rules| Ok(rules.is_some_and(|rules| rules.reads_column(position))))
+    }
+
+    /// Converts the value that a statement supplies for a column, or returns the column's default.
+    fn column_value(
+        &self,
+        insert: &Insert,
+        position: usize,
+        value: Option<Value>,
+        strict: bool,
+        state: &InsertState,
+    ) -> SqlResult<Value> {
+        let (table, column) = (&insert.table, &insert.table.columns[position]);
+        match value {
+            Some(Value::Null) if self.is_null_current_time(column) => Ok(self.now(&column.ty)),
+            // A single-row INSERT of NULL fails outside strict mode too, as in MySQL.
+            Some(Value::Null)
+                if !column.nullable && is_single_row(insert) && insert.kind != InsertKind::Ignore =>
+            {
+                Err(SqlError::not_null(&column.name))
+            }
+            Some(Value::Null)
+                if !column.nullable && state.file.as_ref().is_some_and(|it| it.has_field_for(position)) =>
+            {
+                self.replace_null_field(column, state.row_number, strict)
+            }
+            Some(value) => {
+                let fitted = self.convert_value(value, column, state.row_number, strict);
+                fitted.map_err(|error| error.qualify_json_column(&table.name))
+            }
+            None if state.file.is_some() && column.default.is_none() && !column.nullable => {
+                Ok(implicit_default(&column.ty))
+            }
+            None => self.default_value(column, state.row_number, strict).map_err(|error| {
+                let through =
+                    insert.write_filter.as_ref().filter(|it| error.code == 1364 && !it.is_partition_list);
+                through.map_or(error, |it| {
+                    SqlError::no_default_for_view_field(&it.view.database, &it.view.table)
+                })
+            }),
+        }
+    }
+
+    /// Builds the row that BEFORE INSERT triggers see, from the supplied values and the column defaults.
+    fn build_row(
         &self,
         insert: &Insert,
         given: Vec<Option<Value>>,
         strict: bool,
         state: &mut InsertState,
-    ) -> SqlResult<PendingInsertRow> {
+    ) -> SqlResult<(Vec<Value>, DeferredColumns)> {
         let table = &insert.table;
         let triggered = has_before_trigger(table, TriggerEvent::Insert);
         let mut row = Vec::with_capacity(table.columns.len());
-        let (mut computed, mut automatic) = (Vec::new(), None);
+        let (mut computed, mut deferred) = (Vec::new(), Vec::new());
         for (position, (column, value)) in table.columns.iter().zip(given).enumerate() {
             if value.is_none() && matches!(column.default, Some(ColumnDefault::Expression(_))) {
                 computed.push(position);
             }
-            if column.generated.is_some() {
-                row.push(Value::Null);
-                continue;
-            }
-            if column.auto_increment && triggered {
+            let is_missing = triggered
+                && value
+                    .as_ref()
+                    .map_or(column.default.is_none() && !insert.columns.contains(&position), Value::is_null);
+            row.push(if column.generated.is_some() {
+                Value::Null
+            } else if column.auto_increment
+                && !triggered
+                && self.is_read_by_row_expressions(table, position)?
+            {
+                self.auto_increment(table, column, value, strict, state)?
+            } else if column.auto_increment {
                 let given = value.filter(|value| !value.is_null());
-                automatic = Some((position, given.is_none()));
-                row.push(match given {
-                    Some(value) => self.convert_value(value, column, state.row_number, strict)?,
-                    None => implicit_default(&column.ty),
-                });
-                continue;
-            }
-            if column.auto_increment {
-                row.push(self.auto_increment(table, column, value, strict, state)?);
-                continue;
-            }
-            let missing = match &value {
-                Some(value) => value.is_null(),
-                None => column.default.is_none(),
-            };
-            if triggered && missing && !column.nullable {
-                row.push(Value::Null);
-                continue;
-            }
-            row.push(match value {
-                Some(Value::Null) if self.is_null_current_time(column) => self.now(&column.ty),
-                // A single-row INSERT of NULL fails outside strict mode too, as in MySQL.
-                Some(Value::Null)
-                    if !column.nullable && is_single_row(insert) && insert.kind != InsertKind::Ignore =>
-                {
-                    return Err(SqlError::not_null(&column.name));
-                }
-                Some(Value::Null)
-                    if !column.nullable
-                        && state.file.as_ref().is_some_and(|it| it.has_field_for(position)) =>
-                {
-                    self.replace_null_field(column, state.row_number, strict)?
-                }
-                Some(value) => {
-                    let fitted = self.convert_value(value, column, state.row_number, strict);
-                    fitted.map_err(|error| error.qualify_json_column(&table.name))?
-                }
-                None if state.file.is_some() && column.default.is_none() && !column.nullable => {
-                    implicit_default(&column.ty)
-                }
-                None => self.default_value(column, state.row_number, strict).map_err(|error| {
-                    let through =
-                        insert.write_filter.as_ref().filter(|it| error.code == 1364 && !it.is_partition_list);
-                    through.map_or(error, |it| {
-                        SqlError::no_default_for_view_field(&it.view.database, &it.view.table)
-                    })
-                })?,
+                deferred.push((position, given.clone()));
+                self.convert_value(given.unwrap_or(Value::Int(0)), column, state.row_number, strict)?
+            } else if is_missing && !column.nullable {
+                deferred.push((position, value));
+                Value::Null
+            } else {
+                self.column_value(insert, position, value, strict, state)?
             });
         }
         for position in computed {
@@ -226,7 +260,7 @@ impl DmlExecutor<'_> {
             })?;
             row[position] = self.convert_value(value, &table.columns[position], state.row_number, strict)?;
         }
-        Ok((row, automatic))
+        Ok((row, deferred))
     }
 
     /// Enforces NOT NULL, generated columns and CHECK constraints after the BEFORE triggers have run.
@@ -331,110 +365,105 @@ impl DmlExecutor<'_> {
         Ok((first, step * store_step))
     }
 
-    pub(super) fn insert_row(
+    /// Stores a new row, unless it has a duplicate key.
+    fn store_new_row(
         &self,
         insert: &Insert,
-        row: Vec<Value>,
+        row: &[Value],
         state: &mut InsertState,
-    ) -> SqlResult<()> {
+    ) -> SqlResult<Option<DuplicateKey>> {
         let is_upsert = insert.kind == InsertKind::Replace || insert.on_duplicate.is_some();
         let writer = RowWriter { is_upsert, ..self.row_writer(&insert.table) };
-        let check_parents = || self.check_parents(&insert.table, None, &row);
+        let check_parents = || self.check_parents(&insert.table, None, row);
         // A row may be its own parent through a non-unique index, whose entry is written last.
         let is_self_referencing = super::references_itself(&insert.table);
-        let mut inserted = None;
+        let duplicate =
+            match writer.insert(row, &|| if is_self_referencing { Ok(()) } else { check_parents() })? {
+                Ok(key) => {
+                    self.enforce_view_check_option(insert.write_filter.as_ref(), &key)?;
+                    if is_self_referencing {
+                        check_parents()?;
+                    }
+                    return Ok(None);
+                }
+                Err(duplicate) => duplicate,
+            };
+        // The generated value was free, so another writer has committed it since. The statement must not
+        // update, replace or skip that unrelated row.
+        if duplicate.includes_auto_increment
+            && state.generated.is_some()
+            && !state.is_exhausted
+            && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?
+        {
+            let detail = "another transaction has committed a generated AUTO_INCREMENT value".to_owned();
+            return Err(StoreError::Conflict { detail }.into());
+        }
+        state.duplicates += 1;
+        if is_upsert { Ok(Some(duplicate)) } else { Err(duplicate.error) }
+    }
+
+    fn insert_row(&self, insert: &Insert, mut row: Vec<Value>, state: &mut InsertState) -> SqlResult<()> {
+        let (table, ignore) = (&insert.table, insert.kind == InsertKind::Ignore);
         loop {
-            let duplicate =
-                writer.insert(&row, &|| if is_self_referencing { Ok(()) } else { check_parents() })?;
-            let Err(duplicate) = duplicate.map(|key| inserted = Some(key)) else {
-                self.enforce_view_check_option(insert.write_filter.as_ref(), &inserted.unwrap_or_default())?;
-                state.affected += 1;
-                state.record_last_value(&insert.table, &row);
-                if is_self_referencing {
-                    check_parents()?;
-                }
-                if state.generated.is_none()
-                    && let Some(explicit) = self.advance_auto_increment(&insert.table, &row)
-                {
-                    state.record_explicit_value(explicit);
-                }
-                self.fire_triggers(
-                    &insert.table,
-                    (TriggerEvent::Insert, false),
-                    &[],
-                    &mut row.clone(),
-                    state.row_number,
-                )?;
-                if state.first_generated.is_none() {
-                    state.first_generated = state.generated;
-                }
+            let Some(stored) = self.write_row(ignore, || self.store_new_row(insert, &row, state))? else {
+                state.reuse_generated_value();
                 return Ok(());
             };
-            // The generated value was free, so another writer has committed it since. The statement must not
-            // update, replace or skip that unrelated row.
-            if duplicate.includes_auto_increment
-                && state.generated.is_some()
-                && !state.is_exhausted
-                && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?
-            {
-                let detail = "another transaction has committed a generated AUTO_INCREMENT value".to_owned();
-                return Err(StoreError::Conflict { detail }.into());
-            }
-            state.duplicates += 1;
-            if insert.kind != InsertKind::Replace {
-                state.reuse_generated_value();
-            }
+            let Some(duplicate) = stored else { break };
             if let Some(on_duplicate) = &insert.on_duplicate {
-                return self.update_duplicate_row(insert, on_duplicate, &writer, &duplicate, &row, state);
+                state.reuse_generated_value();
+                return self.update_duplicate_row(insert, on_duplicate, &duplicate, &row, state);
             }
-            match insert.kind {
-                InsertKind::Insert | InsertKind::Ignore => return Err(duplicate.error),
-                InsertKind::Replace => {
-                    let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key, None)? else {
-                        return Err(duplicate.error);
-                    };
-                    // When AUTO_INCREMENT is exhausted, its last value repeats. Do not replace the row that
-                    // has that value.
-                    let counter = insert.table.auto_increment_column();
-                    if state.generated.is_some() && counter.is_some_and(|column| old[column] == row[column]) {
-                        return Err(duplicate.error);
-                    }
-                    // MySQL replaces the row in place only if nothing can observe a deletion.
-                    if is_same_row(&old, &row)
-                        && insert.table.triggers.is_empty()
-                        && duplicate.is_last_unique_index
-                        && self.catalog.referencing_foreign_keys(&insert.table)?.is_empty()
-                    {
-                        state.affected += 1;
-                        return Ok(());
-                    }
-                    self.fire_triggers(
-                        &insert.table,
-                        (TriggerEvent::Delete, true),
-                        &old,
-                        &mut [],
-                        state.row_number,
-                    )?;
-                    writer.delete(&duplicate.row_key, &old)?;
-                    self.apply_referential_actions(&insert.table, (&duplicate.row_key, &old), None, 0)?;
-                    self.fire_triggers(
-                        &insert.table,
-                        (TriggerEvent::Delete, false),
-                        &old,
-                        &mut [],
-                        state.row_number,
-                    )?;
-                    state.affected += 1;
-                }
+            if !self.delete_replaced_row(insert, duplicate, &row, state)? {
+                break;
             }
+            state.affected += 1;
         }
+        state.affected += 1;
+        state.record_last_value(table, &row);
+        if state.generated.is_none()
+            && let Some(explicit) = self.advance_auto_increment(table, &row)
+        {
+            state.record_explicit_value(explicit);
+        }
+        state.first_generated = state.first_generated.or(state.generated);
+        self.fire_triggers(table, (TriggerEvent::Insert, false), &[], &mut row, state.row_number)
+    }
+
+    /// Deletes a row that conflicts with the new row of REPLACE. Returns false if it is identical and can stay.
+    fn delete_replaced_row(
+        &self,
+        insert: &Insert,
+        duplicate: DuplicateKey,
+        row: &[Value],
+        state: &InsertState,
+    ) -> SqlResult<bool> {
+        let (table, key) = (&insert.table, &duplicate.row_key);
+        let Some(old) = self.read_old_row(table, key, None)? else { return Err(duplicate.error) };
+        // When AUTO_INCREMENT is exhausted, its last value repeats. Do not replace the row that has that value.
+        if state.generated.is_some()
+            && table.auto_increment_column().is_some_and(|column| old[column] == row[column])
+        {
+            return Err(duplicate.error);
+        }
+        if let Some(filter) = &insert.replace_filter
+            && !self.is_visible(filter, key)?
+        {
+            let text = "REPLACE cannot be executed as it requires deleting rows that are not in the view";
+            return Err(SqlError::new(3059, text));
+        }
+        // MySQL replaces the row in place only if nothing can observe a deletion.
+        let stays = is_same_row(&old, row)
+            && table.triggers.iter().all(|trigger| trigger.event != TriggerEvent::Delete)
+            && duplicate.is_last_unique_index
+            && self.catalog.referencing_foreign_keys(table)?.is_empty();
+        Ok(!stays && self.delete_row(table, (key, &old), false)?)
     }
 
     fn update_duplicate_row(
         &self,
         insert: &Insert,
         on_duplicate: &OnDuplicateKeyUpdate,
-        writer: &RowWriter<'_>,
         duplicate: &DuplicateKey,
         row: &[Value],
         state: &mut InsertState,
@@ -454,28 +483,27 @@ impl DmlExecutor<'_> {
         };
         let values = BindValues { old: &shown, new: &given, ..self.values };
         let assigned = self.engine.query_one_row(&on_duplicate.values, values, false)?;
-        let strict = self.strict && insert.kind != InsertKind::Ignore;
-        let mut new = old.clone();
-        for (&column, value) in on_duplicate.columns.iter().zip(assigned) {
-            new[column] = self.convert_assignment(&insert.table, column, value, (1, strict))?;
+        let change = RowUpdate {
+            table: &insert.table,
+            columns: &on_duplicate.columns,
+            write_filter: insert.write_filter.as_ref(),
+            always_writes: false,
+            is_upsert: true,
+            ignore: insert.kind == InsertKind::Ignore,
+            number: 1,
+        };
+        match self.update_row(&change, (&duplicate.row_key, &old), assigned)? {
+            Some(new) if is_same_row(&old, &new) => state.affected += u64::from(self.found_rows),
+            Some(new) => {
+                state.affected += 2;
+                state.record_last_value(&insert.table, &new);
+                if state.last_value.cast_signed() > 0 {
+                    state.record_explicit_value(state.last_value);
+                }
+            }
+            None => {}
         }
-        if !is_same_row(&old, &new) {
-            self.apply_on_update_timestamps(&insert.table, &on_duplicate.columns, &mut new);
-        }
-        self.fire_triggers(&insert.table, (TriggerEvent::Update, true), &old, &mut new, 1)?;
-        self.finalize_row(&insert.table, &mut new, (1, strict))?;
-        if is_same_row(&old, &new) {
-            state.affected += u64::from(self.found_rows);
-            return self.fire_triggers(&insert.table, (TriggerEvent::Update, false), &old, &mut new, 1);
-        }
-        let key = writer.update(&duplicate.row_key, &old, &new)?.map_err(|other| other.error)?;
-        self.advance_auto_increment(&insert.table, &new);
-        self.enforce_view_check_option(insert.write_filter.as_ref(), &key)?;
-        state.affected += 2;
-        state.record_last_value(&insert.table, &new);
-        self.check_parents(&insert.table, Some(&old), &new)?;
-        self.apply_referential_actions(&insert.table, (&duplicate.row_key, &old), Some(&new), 0)?;
-        self.fire_triggers(&insert.table, (TriggerEvent::Update, false), &old, &mut new, 1)
+        Ok(())
     }
 }
 
@@ -490,9 +518,9 @@ const RESERVED_MAX: u64 = 65_535;
 /// Maximum number of AUTO_INCREMENT reservations remembered in case the statement is retried.
 const RESERVATIONS_MAX: usize = 1000;
 
-/// A row to insert. If its AUTO_INCREMENT value is generated only after the BEFORE triggers, the second
-/// element holds that column's position and whether the statement omitted the column.
-type PendingInsertRow = (Vec<Value>, Option<(usize, bool)>);
+/// The columns that are completed after the BEFORE triggers, with the values that the statement supplied: the
+/// AUTO_INCREMENT column, and NOT NULL columns that a trigger may fill in.
+type DeferredColumns = Vec<(usize, Option<Value>)>;
 
 #[derive(Default)]
 pub(super) struct InsertState {
@@ -539,9 +567,11 @@ impl InsertState {
     }
     fn record_explicit_value(&mut self, value: u64) {
         self.explicit = self.explicit.max(value);
-        // Discard the reserved AUTO_INCREMENT values if they may now be below the explicitly inserted value.
-        if value >= self.next {
-            self.reserved = 0;
+        // Skip the reserved values up to this one.
+        if self.reserved > 0 && value >= self.next {
+            let skipped = ((value - self.next) / self.step + 1).min(self.reserved);
+            self.reserved -= skipped;
+            self.next = self.next.saturating_add(skipped * self.step);
         }
     }
     /// Gives back the AUTO_INCREMENT value that was generated for the current row, so that the next row uses

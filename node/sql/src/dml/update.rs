@@ -1,9 +1,10 @@
 //! Execution of UPDATE and DELETE.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use node_sql_catalog::catalog::{TableDef, TriggerEvent};
-use node_sql_catalog::plan::{Delete, Query, Update, UpdateTarget};
+use node_sql_catalog::plan::{Delete, Query, Update, ViewOrPartitionChecks};
 use node_sql_catalog::storage::row_store::Key;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
@@ -11,10 +12,11 @@ use node_sql_types::types::Value;
 use super::{
     DmlExecutor, DmlResult, generated_column_error, has_before_trigger, is_same_row, references_itself,
 };
+use crate::rows::RowWriter;
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
 use crate::virtual_table::DmlSearch;
 
-/// A table that an UPDATE or DELETE changes. See [`UpdateTarget`] for the fields.
+/// A table that an UPDATE or DELETE changes. See `UpdateTarget` for the fields.
 struct Target<'a> {
     table: &'a TableDef,
     key: usize,
@@ -37,6 +39,21 @@ impl Target<'_> {
                 || references_itself(table)
                 || keys.any(|key| key.columns.iter().any(may_change)))
     }
+}
+
+/// How UPDATE or ON DUPLICATE KEY UPDATE changes a row.
+pub(super) struct RowUpdate<'a> {
+    pub(super) table: &'a Arc<TableDef>,
+    /// The assigned columns.
+    pub(super) columns: &'a [usize],
+    pub(super) write_filter: Option<&'a ViewOrPartitionChecks>,
+    /// MySQL cannot compare the rows if it has not read an assigned column. It then writes a new version, which the
+    /// transaction's snapshot sees.
+    pub(super) always_writes: bool,
+    pub(super) is_upsert: bool,
+    pub(super) ignore: bool,
+    /// The row's number in messages.
+    pub(super) number: usize,
 }
 
 impl DmlExecutor<'_> {
@@ -108,17 +125,32 @@ impl DmlExecutor<'_> {
             .map(|target| Target { table: &target.table, key: target.key, assignments: &target.assignments })
             .collect();
         let search = DmlSearch { is_update: true, ..DmlSearch::default() };
-        let strict = self.strict && !update.ignore;
+
+        let columns: Vec<Vec<usize>> = targets
+            .iter()
+            .map(|target| target.assignments.iter().map(|(column, _)| *column).collect())
+            .collect();
         let (mut number, mut changed) = (0, 0);
         let matched = self.for_each_target_row(&update.select, &targets, search, &mut |row| {
             number += 1;
-            let is_changed = self.apply_with_ignore(update.ignore, || {
-                self.update_row(&update.targets[row.target], &row.key, row.values, number, strict)
-            })?;
-            changed += u64::from(is_changed == Some(true));
+            let target = &update.targets[row.target];
+            let Some(old) = self.read_old_row(&target.table, &row.key, None)? else { return Ok(()) };
+            let change = RowUpdate {
+                table: &target.table,
+                columns: &columns[row.target],
+                write_filter: target.write_filter.as_ref(),
+                always_writes: target.has_unread_column && self.in_transaction,
+                is_upsert: false,
+                ignore: update.ignore,
+                number,
+            };
+            let new = self.update_row(&change, (&row.key, &old), row.values)?;
+            changed += u64::from(new.is_some_and(|new| !is_same_row(&old, &new)));
             Ok(())
         })?;
-        let warnings = self.engine.context.session.lock().warning_count;
+        let mut session = self.engine.context.session.lock();
+        session.found_rows = matched;
+        let warnings = session.warning_count;
         Ok(DmlResult {
             affected: if self.found_rows { matched } else { changed },
             info: format!("Rows matched: {matched}  Changed: {changed}  Warnings: {warnings}"),
@@ -126,52 +158,81 @@ impl DmlExecutor<'_> {
         })
     }
 
-    /// Updates one row and returns whether it changed. Triggers run either way.
+    /// Updates one row, and returns its new values unless IGNORE skips it. Triggers run even if nothing changes.
     pub(super) fn update_row(
         &self,
-        target: &UpdateTarget,
-        key: &Key,
+        change: &RowUpdate<'_>,
+        (key, old): (&Key, &[Value]),
         values: Vec<Value>,
-        number: usize,
-        strict: bool,
-    ) -> SqlResult<bool> {
-        let table = &target.table;
-        let writer = self.row_writer(table);
-        let Some(old) = self.read_old_row(table, key, None)? else { return Ok(false) };
-        let mut new = old.clone();
-        for (&(column, _), value) in target.assignments.iter().zip(values) {
+    ) -> SqlResult<Option<Vec<Value>>> {
+        let RowUpdate { table, columns, ignore, number, .. } = *change;
+        let strict = self.is_strict(ignore);
+        let mut new = old.to_vec();
+        for (&column, value) in columns.iter().zip(values) {
             new[column] = self.convert_assignment(table, column, value, (number, strict))?;
         }
-        if !is_same_row(&old, &new) {
-            let assigned: Vec<usize> = target.assignments.iter().map(|a| a.0).collect();
-            self.apply_on_update_timestamps(table, &assigned, &mut new);
+        if !is_same_row(old, &new) {
+            self.apply_on_update_timestamps(table, columns, &mut new);
         }
-        self.fire_triggers(table, (TriggerEvent::Update, true), &old, &mut new, number)?;
-        self.finalize_row(table, &mut new, (number, strict))?;
-        let changes = !is_same_row(&old, &new);
-        if changes {
-            let check_parents = || self.check_parents(table, Some(&old), &new);
-            // A row may be its own parent through a non-unique index, whose entry is written last.
-            let check_early = || if references_itself(table) { Ok(()) } else { check_parents() };
-            let new_key =
-                writer.update_with_parent_check(key, &old, &new, &check_early)?.or_else(|duplicate| {
-                    // InnoDB checks the children of the old key before it inserts the new one.
-                    self.apply_referential_actions(table, (key, &old), Some(&new), 0)?;
-                    Err(duplicate.error)
-                })?;
-            if references_itself(table) {
-                check_parents()?;
-            }
-            self.advance_auto_increment(table, &new);
-            self.enforce_view_check_option(target.write_filter.as_ref(), &new_key)?;
+        self.fire_triggers(table, (TriggerEvent::Update, true), old, &mut new, number)?;
+        let written = self.write_row(ignore, || {
+            self.finalize_row(table, &mut new, (number, strict))?;
+            self.store_updated_row(change, (key, old), &new)
+        })?;
+        if written.is_none() {
+            return Ok(None);
+        }
+        self.fire_triggers(table, (TriggerEvent::Update, false), old, &mut new, number)?;
+        Ok(Some(new))
+    }
 
-            self.apply_referential_actions(table, (key, &old), Some(&new), 0)?;
-        } else if target.has_unread_column && self.in_transaction {
-            // MySQL cannot compare the rows then. It writes a new version, which the transaction's snapshot sees.
-            writer.update(key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
+    fn store_updated_row(
+        &self,
+        change: &RowUpdate<'_>,
+        (key, old): (&Key, &[Value]),
+        new: &[Value],
+    ) -> SqlResult<()> {
+        let table = change.table;
+        let writer = RowWriter { is_upsert: change.is_upsert, ..self.row_writer(table) };
+        if is_same_row(old, new) {
+            if change.always_writes {
+                writer.update(key, old, new)?.map_err(|duplicate| duplicate.error)?;
+            }
+            return Ok(());
         }
-        self.fire_triggers(table, (TriggerEvent::Update, false), &old, &mut new, number)?;
-        Ok(changes)
+        let check_parents = || self.check_parents(table, Some(old), new);
+        // A row may be its own parent through a non-unique index, whose entry is written last.
+        let check_early = || if references_itself(table) { Ok(()) } else { check_parents() };
+        let new_key = writer.update_with_parent_check(key, old, new, &check_early)?.or_else(|duplicate| {
+            // InnoDB checks the children of the old key before it inserts the new one.
+            self.apply_referential_actions(table, (key, old), Some(new), 0)?;
+            Err(duplicate.error)
+        })?;
+        if references_itself(table) {
+            check_parents()?;
+        }
+        self.enforce_view_check_option(change.write_filter, &new_key)?;
+        self.apply_referential_actions(table, (key, old), Some(new), 0)?;
+        self.advance_auto_increment(table, new);
+        Ok(())
+    }
+
+    /// Deletes one row, and returns false if IGNORE skips it.
+    pub(super) fn delete_row(
+        &self,
+        table: &Arc<TableDef>,
+        (key, old): (&Key, &[Value]),
+        ignore: bool,
+    ) -> SqlResult<bool> {
+        self.fire_triggers(table, (TriggerEvent::Delete, true), old, &mut [], 1)?;
+        let deleted = self.write_row(ignore, || {
+            self.row_writer(table).delete(key, old)?;
+            self.apply_referential_actions(table, (key, old), None, 0)
+        })?;
+        if deleted.is_some() {
+            self.fire_triggers(table, (TriggerEvent::Delete, false), old, &mut [], 1)?;
+        }
+        Ok(deleted.is_some())
     }
 
     /// Executes a DELETE.
@@ -191,15 +252,8 @@ impl DmlExecutor<'_> {
             DmlSearch::default(),
             &mut |BufferedRow { target, key, .. }| {
                 let table = &delete.targets[target].table;
-                let writer = self.row_writer(table);
                 let Some(old) = self.read_old_row(table, &key, None)? else { return Ok(()) };
-                let deleted = self.apply_with_ignore(delete.ignore, || {
-                    self.fire_triggers(table, (TriggerEvent::Delete, true), &old, &mut [], 1)?;
-                    writer.delete(&key, &old)?;
-                    self.apply_referential_actions(table, (&key, &old), None, 0)?;
-                    self.fire_triggers(table, (TriggerEvent::Delete, false), &old, &mut [], 1)
-                });
-                affected += u64::from(deleted?.is_some());
+                affected += u64::from(self.delete_row(table, (&key, &old), delete.ignore)?);
                 Ok(())
             },
         )?;

@@ -97,7 +97,8 @@ pub(super) fn rows(
         "setup_objects" => all(setup_objects_rows()),
         "user_variables_by_thread" => {
             let session = ctx.session.lock();
-            let mut variables: Vec<_> = session.user_variables.iter().collect();
+            let mut variables: Vec<_> =
+                session.user_variables.iter().map(|(name, it)| (name, &it.value)).collect();
             variables.sort_by_key(|(name, _)| *name);
             let shown = |value: &Value| value.display().map(|text| Value::Bytes(text.into_bytes()));
             let cells = variables.into_iter().map(|(name, value)| {

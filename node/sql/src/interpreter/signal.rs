@@ -2,22 +2,21 @@
 
 use std::sync::Arc;
 
+use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::schema::stored_program::Signal;
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::{Interpreter, condition_level};
+use super::Interpreter;
 
 impl Interpreter<'_, '_> {
-    pub(super) fn signal(&mut self, signal: &Signal) -> SqlResult<()> {
-        match self.build_condition(signal, None)? {
-            warning if warning.sqlstate.starts_with("01") => self.raise(warning),
-            error => Err(error),
-        }
+    pub(super) fn signal(&mut self, signal: &Signal) -> SqlResult<(SqlError, WarningLevel)> {
+        self.runner.context().session.lock().clear_warnings();
+        self.build_condition(signal, None).map(with_level)
     }
 
-    pub(super) fn resignal(&mut self, signal: Option<&Signal>) -> SqlResult<()> {
+    pub(super) fn resignal(&mut self, signal: Option<&Signal>) -> SqlResult<(SqlError, WarningLevel)> {
         let text = "RESIGNAL when handler not active";
-        let handled = self.handled.last().cloned().ok_or_else(|| SqlError::new(1645, text))?;
+        let (handled, level) = self.handled.last().cloned().ok_or_else(|| SqlError::new(1645, text))?;
         let mut error = handled.clone();
         if let Some(signal) = signal {
             error = self.build_condition(signal, Some(error))?;
@@ -29,15 +28,14 @@ impl Interpreter<'_, '_> {
             // The diagnostics area now lists the handled condition and then the new one. Conditions that the
             // handler's own statements raised are discarded.
             session.clear_warnings();
-            session.add_condition(condition_level(&handled), &handled);
+            session.add_condition(level, &handled);
         }
         session.resignalled = other;
         if !other && session.warnings.last().is_some_and(|last| last.message == handled.message) {
             session.warnings.pop();
             session.warning_count -= 1;
         }
-        drop(session);
-        if error.sqlstate.starts_with("01") { self.raise(error) } else { Err(error) }
+        Ok(if other { with_level(error) } else { (error, level) })
     }
 
     /// Builds the condition that SIGNAL raises, or applies RESIGNAL's changes to `before`.
@@ -81,4 +79,10 @@ impl Interpreter<'_, '_> {
         }
         Ok(error)
     }
+}
+
+fn with_level(condition: SqlError) -> (SqlError, WarningLevel) {
+    let level =
+        if condition.sqlstate.starts_with("01") { WarningLevel::Warning } else { WarningLevel::Error };
+    (condition, level)
 }

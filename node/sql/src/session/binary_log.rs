@@ -41,7 +41,9 @@ impl Session {
     /// Returns the user variable with which a client has configured its dump.
     fn dump_option(&self, name: &str) -> Option<String> {
         let variables = &self.context.session.lock().user_variables;
-        ["source", "master"].iter().find_map(|prefix| variables.get(&format!("{prefix}_{name}"))?.display())
+        ["source", "master"]
+            .iter()
+            .find_map(|prefix| variables.get(&format!("{prefix}_{name}"))?.value.display())
     }
 
     /// Serves COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID.

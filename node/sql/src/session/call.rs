@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, ParameterMode};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::{
     AssignmentTarget, CallStatement, ExplainStatement, Query, Statement, StatementPlan,
@@ -14,7 +13,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session, StatementCompletion};
 use crate::connection::{BindValues, with_translate_context};
-use crate::interpreter::{self, StatementRunner};
+use crate::interpreter::{self, OutParameter, StatementRunner};
 use crate::stored_programs::procedure;
 
 /// Runs a procedure's statements in the session, and sends their result sets to the client.
@@ -118,22 +117,15 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let outs = interpreter::call(call, values, &mut ProcedureRunner { session: self, sink })?;
-        let types = self.schema_view().routine(&call.database, &call.name, false)?;
-        let types = types.iter().flat_map(|called| &called.routine.parameters);
-        let out_parameters: Vec<_> = types.filter(|one| one.mode != ParameterMode::In).collect();
-        let types: Vec<&ColumnType> = out_parameters.iter().map(|one| &one.ty).collect();
-        let of_client = |(_, (target, value)): (_, &(AssignmentTarget, Value))| match target {
-            AssignmentTarget::Parameter(_) => Some(value.clone()),
-            _ => None,
-        };
-        let values: Vec<Value> = out_parameters.iter().zip(&outs).filter_map(of_client).collect();
-        let columns = out_parameters
-            .iter()
-            .zip(&outs)
-            .filter(|(_, (target, _))| matches!(target, AssignmentTarget::Parameter(_)));
-        let columns = columns.map(|(one, _)| ColumnMeta::expression(one.name.clone(), one.ty.clone()));
-        let columns: Vec<ColumnMeta> = columns.collect();
-        self.assign_user_variables(outs, &types)?;
+        let (mut columns, mut values) = (Vec::new(), Vec::new());
+        for OutParameter { column, target, value } in outs {
+            if matches!(target, AssignmentTarget::Parameter(_)) {
+                columns.push(column);
+                values.push(value);
+            } else {
+                self.assign_user_variables([(target, value)], &[&column.ty])?;
+            }
+        }
         if columns.is_empty() { Ok(()) } else { sink.out_parameters(&columns, &values, &self.completion()) }
     }
 

@@ -58,6 +58,7 @@ impl Session {
             columns: select.columns.clone(),
             source: InsertSource::Select(select.query.clone()),
             on_duplicate: None,
+            replace_filter: None,
             write_filter: None,
         });
         let Some(logged) = logged else {

@@ -36,8 +36,6 @@ use crate::rows::with_txn;
 use crate::schema::rds_configuration::RdsConfiguration;
 use crate::virtual_table::SourceReads;
 
-const ER_DUP_ENTRY: u16 = 1062;
-
 impl Session {
     pub(super) fn execute_statement(
         &mut self,
@@ -224,10 +222,7 @@ impl Session {
     pub(super) fn complete_dml(&mut self, changed: DmlResult, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let reported_id = {
             let mut session = self.context.session.lock();
-            if changed.last_insert_id > 0 {
-                session.last_insert_id = changed.last_insert_id;
-            }
-            session.row_count = i64::try_from(changed.affected).unwrap_or(i64::MAX);
+            changed.record(&mut session);
             match (changed.last_insert_id, session.statement.last_insert_id_expr.take()) {
                 (0, Some(explicit)) => explicit,
                 (0, None) => changed.last_value,
@@ -402,6 +397,7 @@ impl Session {
         if !query.tables.is_empty() {
             self.interrupt.kill.check()?;
         }
+        self.context.session.lock().found_rows = found.is_some().into();
         match found {
             Some(row) => {
                 let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();
@@ -543,8 +539,8 @@ impl Session {
                     stored = txn.savepoint() != mark;
                     txn.rollback_to(mark);
                 }
-                if !stored && error.code != ER_DUP_ENTRY {
-                    // No row was written, so the reserved AUTO_INCREMENT values are unused.
+                if !stored && error.retry_reason().is_some() {
+                    // The retry uses the same values.
                     self.release_auto_increment_values();
                 }
                 let error = self.confirm_statement_error(error, last_insert_id);
@@ -624,10 +620,7 @@ impl Session {
         };
         let parameters: Vec<Value> = {
             let session = self.context.session.lock();
-            using
-                .iter()
-                .map(|name| session.user_variables.get(name).cloned().unwrap_or(Value::Null))
-                .collect()
+            using.iter().map(|name| session.user_variable(name).cloned().unwrap_or(Value::Null)).collect()
         };
         self.with_default_database(&prepared.database, |session| {
             session.run_named_statement_text(&prepared.text, &parameters, using, sink)

@@ -324,7 +324,6 @@ impl Session {
         (session.last_insert_id, session.row_count) = (session_state.last_insert_id, session_state.row_count);
         session.found_rows = session_state.found_rows;
         session.user_variables.clear();
-        session.user_variable_types.clear();
         for ((name, is_decimal), value) in session_state.user_variables.into_iter().zip(values) {
             let collation = session_state.collations.get(&name).copied();
             session.set_user_variable(&name, value, UserVariableType { is_decimal, collation })?;
@@ -363,13 +362,13 @@ impl Session {
 
 /// Returns the session state to forward, and the values of its user variables.
 fn session_state(session: &SessionState) -> (ForwardedSessionState, Vec<&Value>) {
-    let decimal = |name: &String| session.user_variable_type(name).is_decimal;
-    let of_user = session.user_variables.iter().map(|(name, value)| ((name.clone(), decimal(name)), value));
+    let of_user =
+        session.user_variables.iter().map(|(name, it)| ((name.clone(), it.ty.is_decimal), &it.value));
     let (user_variables, values) = of_user.unzip();
     let collations = session
-        .user_variable_types
+        .user_variables
         .iter()
-        .filter_map(|(name, ty)| Some((name.clone(), ty.collation?)))
+        .filter_map(|(name, it)| Some((name.clone(), it.ty.collation?)))
         .collect();
     let (last_insert_id, row_count) = (session.last_insert_id, session.row_count);
     (

@@ -13,7 +13,7 @@ use node_sql_types::types::{ColumnType, Value};
 use crate::accounts::AccountName;
 use crate::catalog::{ColumnDef, Routine};
 use crate::column_conversion::ColumnConverter;
-use crate::context::SessionContext;
+use crate::context::{SessionContext, WarningLevel};
 use crate::plan::{StatementPlan, TableName};
 
 /// A local variable or parameter that is in scope for a SQL fragment.
@@ -134,14 +134,16 @@ pub enum HandlerCondition {
 impl HandlerCondition {
     /// Returns how specifically this condition matches an error or warning (higher wins), or `None` if it
     /// does not match.
-    pub fn match_priority(&self, error: &SqlError, warning: bool) -> Option<u8> {
+    pub fn match_priority(&self, error: &SqlError, level: WarningLevel) -> Option<u8> {
         let class = error.sqlstate.get(..2).unwrap_or_default();
         match self {
             Self::Code(code) => (*code == error.code).then_some(3),
             Self::SqlState(state) => (*state == error.sqlstate).then_some(2),
-            Self::Warning => (warning || class == "01").then_some(1),
+            Self::Warning => (level == WarningLevel::Warning || class == "01").then_some(1),
             Self::NotFound => (class == "02").then_some(1),
-            Self::Exception => (!warning && !matches!(class, "00" | "01" | "02")).then_some(1),
+            Self::Exception => {
+                (level == WarningLevel::Error && !matches!(class, "00" | "01" | "02")).then_some(1)
+            }
         }
     }
 }
@@ -182,6 +184,11 @@ pub struct StoredProgram {
 }
 
 impl StoredProgram {
+    /// Returns whether a slot holds a column of OLD or NEW.
+    pub fn is_trigger_column(&self, slot: usize) -> bool {
+        self.trigger_table.is_some() && self.variables[slot].name.contains('.')
+    }
+
     /// Returns all SQL fragments in the program.
     pub fn sql_fragments(&self) -> Vec<&SqlFragment> {
         let mut all: Vec<&SqlFragment> = self.cursors.iter().collect();

@@ -49,7 +49,7 @@ impl SessionState {
             return Ok(());
         }
         let others = self.user_variables.iter().filter(|(known, _)| *known != name);
-        let all = new + others.map(|(_, value)| heap_bytes(value)).sum::<usize>();
+        let all = new + others.map(|(_, other)| heap_bytes(&other.value)).sum::<usize>();
         if self.variable_memory.resize(all) { Ok(()) } else { Err(out_of_memory_error(new)) }
     }
 }

@@ -4,14 +4,11 @@
 //! back, the user variables that it set are restored, and no rows were sent to the client. A stored program
 //! is never retried once its first statement has completed.
 
-use std::collections::hash_map::Entry;
-
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
 use crate::context::SessionState;
-use crate::plan::{SetItem, SetValue};
-use crate::session::user_variable_type::UserVariableType;
+use crate::session::user_variable_type::{UserVariable, UserVariableType};
 
 /// Limit on retries of a statement after a table definition has changed.
 pub const MAX_ATTEMPTS: u32 = 5;
@@ -19,8 +16,8 @@ pub const MAX_ATTEMPTS: u32 = 5;
 /// An undo log of user variables for the running statements, used when a statement is retried.
 #[derive(Clone, Debug, Default)]
 pub struct UserVariableUndo {
-    /// Previous values, at most one per variable and statement, each with its type.
-    entries: Vec<(String, Option<(Value, UserVariableType)>)>,
+    /// Previous values, at most one per variable and statement.
+    entries: Vec<(String, Option<UserVariable>)>,
     /// Index in `entries` at which each nested statement starts, outermost first.
     statement_starts: Vec<usize>,
 }
@@ -30,22 +27,10 @@ impl UserVariableUndo {
         self.statement_starts.last().copied().unwrap_or(0)
     }
     /// Records a variable's previous value, unless the current statement has already done so.
-    fn record(&mut self, name: &str, value: Option<(Value, UserVariableType)>) {
+    fn record(&mut self, name: &str, value: Option<UserVariable>) {
         let statement_entries = &self.entries[self.current_statement_start()..];
         if !self.statement_starts.is_empty() && !statement_entries.iter().any(|(known, _)| known == name) {
             self.entries.push((name.to_owned(), value));
-        }
-    }
-}
-
-impl SetItem {
-    /// Returns whether this assignment has effects that restoring variables before a retry cannot undo.
-    pub fn has_irreversible_effects(&self) -> bool {
-        match self {
-            Self::User { value, .. } | Self::Local { value, .. } => {
-                matches!(value, SetValue::Expression(query) if query.calls_stored_functions)
-            }
-            Self::Variable { .. } | Self::Names { .. } => true,
         }
     }
 }
@@ -77,40 +62,24 @@ impl SessionState {
             .split_off(self.statement.variable_undo.current_statement_start());
         for (name, value) in statement_entries {
             match value {
-                Some((value, ty)) => self.put_user_variable(&name, value, ty),
-                None => {
-                    self.user_variable_types.remove(&name);
-                    self.user_variables.remove(&name);
-                    None
-                }
+                Some(variable) => self.user_variables.insert(name, variable),
+                None => self.user_variables.remove(&name),
             };
         }
         self.clear_warnings();
     }
+    pub fn user_variable(&self, name: &str) -> Option<&Value> {
+        self.user_variables.get(name).map(|variable| &variable.value)
+    }
     pub fn user_variable_type(&self, name: &str) -> UserVariableType {
-        self.user_variable_types.get(name).copied().unwrap_or_default()
+        self.user_variables.get(name).map(|variable| variable.ty).unwrap_or_default()
     }
     /// Executes `SET @name = value`.
     pub fn set_user_variable(&mut self, name: &str, value: Value, ty: UserVariableType) -> SqlResult<()> {
         self.reserve_variable_memory(name, &value)?;
-        let before = self.put_user_variable(name, value, ty);
+        let before = self.user_variables.insert(name.to_owned(), UserVariable { value, ty });
         self.statement.variable_undo.record(name, before);
         self.unreported.other = true;
         Ok(())
-    }
-    fn put_user_variable(
-        &mut self,
-        name: &str,
-        value: Value,
-        ty: UserVariableType,
-    ) -> Option<(Value, UserVariableType)> {
-        let old_type = self.user_variable_types.insert(name.to_owned(), ty).unwrap_or_default();
-        match self.user_variables.entry(name.to_owned()) {
-            Entry::Occupied(mut known) => Some((known.insert(value), old_type)),
-            Entry::Vacant(new) => {
-                new.insert(value);
-                None
-            }
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! The part of a user variable's type that its value does not show.
 
 use node_sql_types::collation::Collation;
-use node_sql_types::types::ColumnType;
+use node_sql_types::types::{ColumnType, Value};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UserVariableType {
@@ -15,4 +15,10 @@ impl From<&ColumnType> for UserVariableType {
     fn from(ty: &ColumnType) -> Self {
         Self { is_decimal: matches!(ty, ColumnType::Decimal { .. }), collation: ty.collation() }
     }
+}
+
+#[derive(Clone, Debug)]
+pub struct UserVariable {
+    pub value: Value,
+    pub ty: UserVariableType,
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::column_conversion::u64_from_be_bytes;
+use node_sql_catalog::column_conversion::{implicit_default, u64_from_be_bytes};
+use node_sql_functions::json_conversion_kind;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::error::SqlResult;
@@ -31,6 +32,14 @@ impl Binder<'_> {
     ) -> SqlResult<TypedExpr> {
         let column = &table.columns[ordinal];
         match value.kind {
+            ExprKind::Default(None) if column.default.is_none() => {
+                let implicit = if column.nullable { Value::Null } else { implicit_default(&column.ty) };
+                let implicit = TypedExpr::literal(implicit, column.ty.clone()).sql();
+                Ok(TypedExpr::new(
+                    sql!("last_of(report_missing_default({}),{})", quote_text(&column.name), implicit),
+                    column.ty.clone(),
+                ))
+            }
             ExprKind::Default(None) => self.bind_column_default(column, &column.ty),
             _ => self.bind_value_for_column(value, column),
         }
@@ -104,7 +113,7 @@ impl Binder<'_> {
     pub(crate) fn coerce_rows_for_assignment(
         &mut self,
         query: &Query,
-        selected: &BoundQuery,
+        selected: &mut BoundQuery,
         types: &[&ColumnType],
     ) -> Sql {
         let select = match &query.body {
@@ -116,18 +125,20 @@ impl Binder<'_> {
         };
         let alias = self.new_alias("i");
         let (mut same, mut list) = (true, Vec::new());
-        for (n, meta) in selected.columns.iter().enumerate() {
+        for (n, meta) in selected.columns.iter_mut().enumerate() {
             let original = TypedExpr::derived_column(&alias, n, meta);
             let name = original.sql();
             let assigned = match types.get(n) {
                 Some(ty) => self
                     .coerce_temporal_for_assignment(original, is_chosen(n), !meta.org_name.is_empty(), ty)
-                    .coerce_for_assignment(ty)
-                    .sql(),
-                None => name.clone(),
+                    .coerce_for_assignment(ty),
+                None => original,
             };
-            same &= assigned == name;
-            list.push(assigned);
+            if assigned.sql() != name {
+                same = false;
+                meta.ty = assigned.ty.clone();
+            }
+            list.push(assigned.sql());
         }
         match same {
             true => selected.sql.clone(),
@@ -161,9 +172,13 @@ impl TypedExpr {
         }
         let value = self.unrounded();
         if value.ty == ColumnType::Json
+            && !matches!(ty, ColumnType::Bit(_))
             && let Some(kind) = json_conversion_kind(ty)
         {
-            return Self::new(sql!("json_for_column({},'{}')", value.sql(), kind), ColumnType::varchar(255));
+            // A number may be exact or a double, so it has no static type.
+            let converted =
+                if type_class(ty).is_number() { ColumnType::Null } else { ColumnType::varchar(255) };
+            return Self::new(sql!("json_for_column({},'{}')", value.sql(), kind), converted);
         }
         match (type_class(&value.ty), type_class(ty)) {
             (TypeClass::Decimal, _) if matches!(ty, ColumnType::Bit(_) | ColumnType::Year) => {
@@ -239,17 +254,6 @@ pub(super) fn keeps_quotient_digits(query: &Query) -> bool {
         && (select.group_by.is_empty() || !select.items.iter().filter_map(|item| item.expr()).any(is_rounded))
 }
 
-/// Returns MySQL's name for the conversion of a JSON scalar to a column, or `None` if the column gets the JSON text.
-fn json_conversion_kind(ty: &ColumnType) -> Option<&'static str> {
-    Some(match type_class(ty) {
-        TypeClass::Int if matches!(ty, ColumnType::Int { .. }) => "INTEGER",
-        TypeClass::Decimal => "DECIMAL",
-        TypeClass::Double => "DOUBLE",
-        class if class.is_temporal() => "DATE/TIME/DATETIME/TIMESTAMP",
-        _ => return None,
-    })
-}
-
 /// Returns whether an expression yields one of several values unchanged, as CASE, COALESCE and MAX do.
 fn returns_operand_unchanged(value: &Expr) -> bool {
     match &value.kind {
@@ -263,7 +267,7 @@ fn returns_operand_unchanged(value: &Expr) -> bool {
 }
 
 /// Converts hexadecimal literals in a select list to integers where the target column is numeric.
-pub(super) fn convert_hex_literals<'t>(
+pub(crate) fn convert_hex_literals<'t>(
     items: &mut [SelectListItem],
     types: impl Iterator<Item = &'t ColumnType>,
 ) {

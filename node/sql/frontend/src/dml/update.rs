@@ -10,7 +10,7 @@ use super::super::binder::Binder;
 use super::super::scope::{BaseTable, ColumnOrigin, Scope, SelectAliasPriority, qualified_name};
 use super::super::sql::{Sql, sql};
 use super::row_key_meta;
-use crate::expression::volatility::calls_stored_function;
+use crate::expression::volatility::{calls_stored_function, sets_last_insert_id};
 
 /// The column that an UPDATE assignment writes to.
 struct AssignmentTarget {
@@ -39,8 +39,10 @@ impl Binder<'_> {
         if changed.len() > 1 && (!rows.order_by.is_empty() || rows.limit.is_some()) {
             return Err(SqlError::wrong_usage("UPDATE", "ORDER BY"));
         }
-        let has_side_effects =
-            rows.assigns_variables || assignments.iter().any(|it| calls_stored_function(&it.value));
+        let has_side_effects = rows.assigns_variables
+            || assignments
+                .iter()
+                .any(|it| calls_stored_function(&it.value) || sets_last_insert_id(&it.value));
         let from = self.bind_dml_clauses(
             rows,
             changed.iter().map(|(at, _)| *at).collect(),

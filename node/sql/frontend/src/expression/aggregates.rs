@@ -463,7 +463,7 @@ impl Binder<'_> {
         let is_valid = match &written.kind {
             ExprKind::Param(number) => self.parameter_binding(*number) != ParameterBinding::Invalid,
             ExprKind::UserVar(name) => {
-                let value = self.ctx.session.user_variables.get(name);
+                let value = self.ctx.session.user_variable(name);
                 matches!(value, Some(Value::Int(value)) if *value >= least)
             }
             ExprKind::Column { qualifier, name } if self.find_local_variable(qualifier, name).is_some() => {

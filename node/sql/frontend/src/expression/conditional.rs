@@ -162,7 +162,10 @@ fn as_whole_seconds(choice: &TypedExpr) -> Sql {
     match (type_class(&choice.ty), &choice.node) {
         (TypeClass::Decimal | TypeClass::Double, _) => choice.cast(&ColumnType::BIGINT).sql(),
         (_, TypedExprKind::Conditional(own)) if own.has_numeric_value => {
-            sql!("CAST({} AS INTEGER)", choice.as_number().sql())
+            match own.values.first().and_then(TypedExpr::rounded_to_seconds) {
+                Some(rounded) => own.selector.build_sql([rounded.as_number().sql()]),
+                None => sql!("CAST({} AS INTEGER)", choice.as_number().sql()),
+            }
         }
         _ => sql!("to_bits({})", choice.sql()),
     }

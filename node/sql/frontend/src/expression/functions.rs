@@ -481,7 +481,9 @@ impl Binder<'_> {
             self.expect_type(arg, super::parameters::parameter_type(&parameter.ty));
             let value = self.bind_expr(arg)?;
             let value = self.coerce_assigned(value, arg, &parameter.ty);
-            list.push(if type_class(&parameter.ty).is_number() { value.sql() } else { value.as_string() });
+            let is_number = type_class(&parameter.ty).is_number()
+                || value.is_column() && type_class(&value.ty).is_number();
+            list.push(if is_number { value.sql() } else { value.as_string() });
         }
         self.output.calls_functions = true;
         self.output.accesses.record_function_call(&database, &call.name);

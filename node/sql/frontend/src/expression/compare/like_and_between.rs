@@ -14,14 +14,13 @@ use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
-/// Returns whether the value is a date column and both bounds are computed dates, or literals that parse as dates.
-fn has_date_bounds([value, others @ ..]: &[TypedExpr; 3]) -> bool {
-    let is_date_bound = |other: &TypedExpr| match other.literal_value() {
+/// Returns whether a bound is a computed date, or a literal that parses as a date.
+fn is_date_bound(bound: &TypedExpr) -> bool {
+    match bound.literal_value() {
         Some(Value::Int(digits)) => *digits == 0 || temporal::parse_datetime(&digits.to_string()).is_some(),
         Some(Value::Text(text)) => temporal::parse_datetime(text).is_some(),
-        _ => is_date(other) && !other.is_column(),
-    };
-    is_date(value) && value.is_table_column() && others.iter().all(is_date_bound)
+        _ => is_date(bound) && !bound.is_column(),
+    }
 }
 
 impl Binder<'_> {
@@ -48,7 +47,17 @@ impl Binder<'_> {
         // If numbers are mixed with strings or dates, all operands are compared as numbers.
         let is_text = |value: &TypedExpr| matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
         let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
-        if texts && numbers && !has_date_bounds(&all) {
+        let is_date_column = is_date(&all[0]) && all[0].is_table_column();
+        if texts && numbers && !(is_date_column && all[1..].iter().all(is_date_bound)) {
+            // A bound that is a date still gets as many digits as the column has.
+            let ty = if all[0].ty == ColumnType::Date { ColumnType::Date } else { ColumnType::DateTime(6) };
+            let is_converted = |bound: &&mut TypedExpr| {
+                is_date_column
+                    && is_date_bound(bound)
+                    && type_class(&bound.ty) != TypeClass::DateTime
+                    && bound.literal_value() != Some(&Value::Int(0))
+            };
+            all[1..].iter_mut().filter(is_converted).for_each(|bound| *bound = bound.cast(&ty));
             // The bounds of an integer column keep digits that a double would lose.
             let column = Some(all[0].clone())
                 .filter(|first| first.is_table_column() && matches!(first.ty, ColumnType::Int { .. }));

@@ -309,6 +309,7 @@ impl Binder<'_> {
             let mut form = value.coerce_to(ty);
             let from = type_class(&column.ty);
             same &= form == value.sql() && (from == type_class(ty) || from == TypeClass::Null);
+            same &= from != TypeClass::Text || column.ty.collation() == ty.collation();
             if let (ColumnType::Decimal { scale: u8::MAX, .. }, TypeClass::Text) =
                 (&column.ty, type_class(ty))
             {
