@@ -34,6 +34,7 @@ use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags};
 
 use crate::explain::QueryPlanRow;
+use crate::found_rows::filter_page;
 use crate::fulltext_search::{FulltextMatches, run_search};
 use crate::schema::SchemaView;
 use crate::spill::vfs;
@@ -228,6 +229,10 @@ impl QueryEngine {
         typed: bool,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
+        let on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()> = match &query.page {
+            Some(page) => &mut filter_page(page, values, on_row),
+            None => on_row,
+        };
         if !query.has_limit {
             return self.run_query(query, values, typed, on_row);
         }

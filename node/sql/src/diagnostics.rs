@@ -6,20 +6,16 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 /// Returns the values that GET DIAGNOSTICS requests, each with the variable that receives it. `condition` is
-/// the requested condition number, and `handled` is the error that the running handler caught.
+/// the requested condition number, and `handled` has the conditions that the running handler caught.
 pub(crate) fn get_diagnostics(
     request: &GetDiagnostics,
     condition: Option<&Value>,
-    handled: Option<&SqlError>,
+    handled: Option<&[Warning]>,
     session: &mut SessionState,
 ) -> SqlResult<Vec<(AssignmentTarget, Value)>> {
-    let stacked;
     let conditions: &[Warning] = match (request.stacked, handled) {
         (false, _) => &session.warnings,
-        (true, Some(error)) => {
-            stacked = [Warning::from_error(WarningLevel::Error, error)];
-            &stacked
-        }
+        (true, Some(stacked)) => stacked,
         (true, None) => {
             return Err(SqlError::new(3004, "GET STACKED DIAGNOSTICS when handler not active"));
         }

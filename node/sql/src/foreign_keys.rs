@@ -166,12 +166,13 @@ impl DmlExecutor<'_> {
     }
 
     /// Applies the referential actions to a row's children. `new` is the updated row, or `None` for a delete.
+    /// `ancestors` has the changes that cascaded to this one: the ID of an updated table, or `None` for a delete.
     pub(crate) fn apply_referential_actions(
         &self,
         table: &Arc<TableDef>,
         (row_key, old): (&Key, &[Value]),
         new: Option<&[Value]>,
-        depth: usize,
+        ancestors: &[Option<u32>],
     ) -> SqlResult<()> {
         if !self.foreign_key_checks {
             return Ok(());
@@ -193,7 +194,17 @@ impl DmlExecutor<'_> {
             }
             with_txn(&self.engine.slot, |txn| txn.seal(row_key))?;
             let action = if new.is_some() { &key.on_update } else { &key.on_delete };
-            self.apply_referential_action(child, action, &before, after.as_deref(), depth)?;
+            // InnoDB still finds a deleted row as its own child.
+            if new.is_none()
+                && child.table.id == table.id
+                && !is_cascading(action)
+                && table.primary().is_some_and(|primary| primary.columns == parents)
+                && column_ordinals(table, &key.columns).iter().map(|column| &old[*column]).eq(&before)
+            {
+                return Err(row_referenced_error(child));
+            }
+            let ancestors = [ancestors, &[new.map(|_| table.id)]].concat();
+            self.apply_referential_action(child, action, &before, after.as_deref(), &ancestors)?;
         }
         Ok(())
     }
@@ -204,7 +215,7 @@ impl DmlExecutor<'_> {
         action: &str,
         before: &[Value],
         after: Option<&[Value]>,
-        depth: usize,
+        ancestors: &[Option<u32>],
     ) -> SqlResult<()> {
         let table = &child.table;
         self.engine.lock_table(table, MetadataLockMode::Read)?;
@@ -218,10 +229,11 @@ impl DmlExecutor<'_> {
         while let Some(row_key) =
             with_txn(&self.engine.slot, |txn| lock_next_child(txn, index, &children, &mut rest))?
         {
-            if !matches!(action, "CASCADE" | "SET NULL") {
+            // InnoDB refuses to update a table twice in one cascade.
+            if !is_cascading(action) || ancestors.contains(&Some(table.id)) {
                 return Err(row_referenced_error(child));
             }
-            if depth >= CASCADES_MAX {
+            if ancestors.len() >= CASCADES_MAX {
                 let text = format!("Foreign key cascade delete/update exceeds max depth of {CASCADES_MAX}.");
                 return Err(SqlError::new(3008, text));
             }
@@ -240,22 +252,26 @@ impl DmlExecutor<'_> {
             if action == "CASCADE" && after.is_none() {
                 // Delete before cascading, because the row may be its own child.
                 writer.delete(&row_key, &old)?;
-                self.apply_referential_actions(table, (&row_key, &old), None, depth + 1)?;
+                self.apply_referential_actions(table, (&row_key, &old), None, ancestors)?;
                 continue;
             }
             let mut new = old.clone();
             for (position, column) in columns.iter().enumerate() {
                 new[*column] = match (action, after) {
-                    ("CASCADE", Some(after)) => {
-                        self.convert_value(after[position].clone(), &table.columns[*column], 1, true)?
-                    }
+                    ("CASCADE", Some(after)) => self
+                        .convert_value(after[position].clone(), &table.columns[*column], 1, true)
+                        .map_err(|_| row_referenced_error(child))?,
                     _ => Value::Null,
                 };
             }
             self.apply_row_expressions(table, &mut new, 1, true)?;
             writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
-            self.apply_referential_actions(table, (&row_key, &old), Some(&new), depth + 1)?;
+            self.apply_referential_actions(table, (&row_key, &old), Some(&new), ancestors)?;
         }
         Ok(())
     }
+}
+
+fn is_cascading(action: &str) -> bool {
+    matches!(action, "CASCADE" | "SET NULL")
 }

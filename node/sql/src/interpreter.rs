@@ -178,6 +178,14 @@ enum ProgramControlFlow {
     Exit(usize),
 }
 
+#[derive(Clone)]
+struct HandledCondition {
+    condition: SqlError,
+    level: WarningLevel,
+    /// All conditions of the statement, for GET STACKED DIAGNOSTICS.
+    stacked: Vec<Warning>,
+}
+
 struct OpenCursor {
     columns: Arc<[ColumnMeta]>,
     rows: RowBufferReader,
@@ -192,7 +200,7 @@ struct Interpreter<'p, 'r> {
     /// The handlers of each active block, outermost first.
     active: Vec<&'p [ConditionHandler]>,
     /// The conditions that are currently being handled.
-    handled: Vec<(SqlError, WarningLevel)>,
+    handled: Vec<HandledCondition>,
     kill: Arc<KillSignal>,
 }
 
@@ -209,6 +217,11 @@ pub(crate) fn run(
     let session = runner.context().session.clone();
     session.lock().variables.enter_program(program.sql_mode);
     let kill = session.lock().kill.clone();
+    let caller_database = {
+        let mut session = session.lock();
+        (session.database != program.database)
+            .then(|| std::mem::replace(&mut session.database, program.database.clone()))
+    };
     let mut run = Interpreter {
         program,
         locals,
@@ -221,6 +234,9 @@ pub(crate) fn run(
     };
     let flow = run.run_statement(&program.body);
     session.lock().variables.exit_program();
+    if let Some(database) = caller_database {
+        session.lock().database = database;
+    }
     match flow? {
         ProgramControlFlow::Return(value) => Ok(Some(value)),
         _ => Ok(None),
@@ -432,7 +448,7 @@ impl<'p> Interpreter<'p, '_> {
         else {
             return Err(error);
         };
-        self.runner.context().session.lock().row_count = -1;
+        self.runner.context().session.lock().record_error(&error);
         self.run_handler(handler, error, WarningLevel::Error)
     }
 
@@ -442,16 +458,20 @@ impl<'p> Interpreter<'p, '_> {
         error: SqlError,
         level: WarningLevel,
     ) -> SqlResult<ProgramControlFlow> {
-        {
-            let mut session = self.runner.context().session.lock();
-            session.clear_warnings();
-            session.add_condition(level, &error);
-        }
+        let session = self.runner.context().session.clone();
+        let stacked = session.lock().warnings.clone();
         // Errors inside a handler go to the handlers of the enclosing blocks.
         let inner = self.active.split_off(depth);
-        self.handled.push((error, level));
+        self.handled.push(HandledCondition { condition: error, level, stacked });
         let flow = self.run_statement(&handler.step);
-        self.handled.pop();
+        // The conditions have been handled. Those that the handler itself has raised remain.
+        if self
+            .handled
+            .pop()
+            .is_some_and(|handled| flow.is_ok() && session.lock().warnings == handled.stacked)
+        {
+            session.lock().clear_warnings();
+        }
         self.active.extend(inner);
         match flow? {
             ProgramControlFlow::Next if handler.exits => Ok(ProgramControlFlow::Exit(depth)),
@@ -495,7 +515,8 @@ impl<'p> Interpreter<'p, '_> {
                 return Err(SqlError::new(1322, "Cursor statement must be a SELECT"));
             };
             let mut work = RowBuffer::default();
-            run.runner.read(query, bind_locals(run.locals), &mut |row| work.push(0, &[], row))?;
+            let count = run.runner.read(query, bind_locals(run.locals), &mut |row| work.push(0, &[], row))?;
+            run.runner.context().session.lock().found_rows = count;
             run.cursors[cursor] = Some(OpenCursor {
                 columns: query.columns.iter().cloned().collect(),
                 rows: work.into_reader(),
@@ -567,7 +588,7 @@ impl<'p> Interpreter<'p, '_> {
             Statement::GetDiagnostics(request) => {
                 let condition =
                     request.condition.as_ref().map(|number| self.query_single_value(number)).transpose()?;
-                let handled = self.handled.last().map(|(condition, _)| condition);
+                let handled = self.handled.last().map(|handled| &handled.stacked[..]);
                 let answers = get_diagnostics(
                     request,
                     condition.as_ref(),

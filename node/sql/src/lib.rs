@@ -16,6 +16,7 @@ mod explain;
 mod fault_rule_store;
 mod foreign_keys;
 pub mod forward;
+mod found_rows;
 mod fulltext_search;
 mod help;
 pub mod information_schema;

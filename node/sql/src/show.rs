@@ -228,7 +228,7 @@ pub(crate) fn create_table_statement(
     ctx: &SessionContext,
 ) -> String {
     let zone = ctx.session.lock().variables.zone();
-    let sql = create_table(&table.in_time_zone(zone), next_auto_increment, has_mode(ctx, SqlMode::ANSI));
+    let sql = create_table(&table.for_display(zone), next_auto_increment, has_mode(ctx, SqlMode::ANSI));
     IdentifierQuoting::for_session(ctx).apply(sql)
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
-use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_sql_types::types::{ColumnType, StorageClass, Value, format_float};
 use serde::{Deserialize, Serialize};
 
 use crate::accounts::{AccountName, Accounts, EffectivePrivileges};
@@ -539,16 +539,19 @@ impl TableDef {
             .map_while(|(column, prefix)| prefix.is_none().then_some(column))
     }
 
-    /// Returns the definition as a session sees it, with the defaults of TIMESTAMP columns in its time zone.
-    pub fn in_time_zone(&self, zone: SqlTimeZone) -> Cow<'_, Self> {
+    /// Returns the definition with its defaults as they are displayed: TIMESTAMP in a time zone, and FLOAT rounded.
+    pub fn for_display(&self, zone: SqlTimeZone) -> Cow<'_, Self> {
         let mut table = Cow::Borrowed(self);
         for (position, column) in self.columns.iter().enumerate() {
-            if let (ColumnType::Timestamp(_), Some(ColumnDefault::Literal(text))) =
-                (&column.ty, &column.default)
-            {
-                let local = apply_utc_offset(text.into(), || zone).into_owned();
-                table.to_mut().columns[position].default = Some(ColumnDefault::Literal(local));
-            }
+            let Some(ColumnDefault::Literal(text)) = &column.default else { continue };
+            let shown = match column.ty {
+                ColumnType::Timestamp(_) => apply_utc_offset(text.into(), || zone).into_owned(),
+                ColumnType::Float { digits: None, .. } => {
+                    text.parse().map_or_else(|_| text.clone(), format_float)
+                }
+                _ => continue,
+            };
+            table.to_mut().columns[position].default = Some(ColumnDefault::Literal(shown));
         }
         table
     }

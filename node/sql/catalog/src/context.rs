@@ -474,6 +474,14 @@ impl SessionState {
         let errors = self.warnings.iter().filter(|warning| warning.level == WarningLevel::Error).count();
         self.previous_warning_counts = (self.warning_count, errors as u64);
     }
+    /// Makes an error the outcome of the running statement.
+    pub fn record_error(&mut self, error: &SqlError) {
+        if !std::mem::take(&mut self.resignalled) {
+            self.clear_warnings();
+        }
+        self.add_condition(WarningLevel::Error, error);
+        self.row_count = -1;
+    }
     pub fn clear_warnings(&mut self) {
         self.warnings.clear();
         (self.warning_count, self.resignalled) = (0, false);

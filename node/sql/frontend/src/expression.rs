@@ -380,7 +380,10 @@ impl Binder<'_> {
                 let literal =
                     TypedExpr::literal(Value::Text(text.clone()), varchar(16_383, self.input.collation));
                 let target = match ty {
-                    ColumnType::Int { .. } | ColumnType::Bit(_) => &ColumnType::BIGINT,
+                    ColumnType::Int { unsigned: true, .. } | ColumnType::Bit(_) => {
+                        &ColumnType::BIGINT_UNSIGNED
+                    }
+                    ColumnType::Int { .. } => &ColumnType::BIGINT,
                     ColumnType::Timestamp(digits) => &ColumnType::DateTime(*digits),
                     other => other,
                 };

@@ -11,6 +11,7 @@ mod binder;
 mod ddl;
 mod dml;
 mod expression;
+mod implicit_commit;
 mod performance_schema;
 mod privileges;
 mod query;
@@ -42,6 +43,7 @@ pub use ddl::view_dependencies::{ViewDependencies, view_dependencies};
 pub use ddl::views::current_view_columns;
 pub use expression::functions::builtin_functions;
 pub use expression::out_of_range::out_of_range_expression;
+pub use implicit_commit::is_committing_ddl;
 use sql::sql;
 
 /// The catalog, session and instance state that translation depends on.

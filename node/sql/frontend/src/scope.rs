@@ -43,6 +43,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) source: ColumnOrigin,
     /// Whether the column is omitted from `*`.
     pub(crate) invisible: bool,
+    /// Whether the value has more decimals than its type displays.
+    pub(crate) is_unrounded: bool,
     pub(crate) coercibility: Coercibility,
     /// The type that the column gets in a created table or view, if it differs from `ty`.
     pub(crate) stored_type: Option<ColumnType>,
@@ -63,6 +65,7 @@ impl ScopeColumn {
             sql,
             source,
             invisible: false,
+            is_unrounded: false,
             coercibility: Coercibility::Implicit,
             stored_type: None,
             length: None,
@@ -151,6 +154,12 @@ impl ScopeTable {
     pub(crate) fn column(&self, ordinal: usize) -> TypedExpr {
         let column = &self.columns[ordinal];
         let sql = column.sql.clone();
+        if column.is_unrounded {
+            return TypedExpr {
+                nullable: column.nullable,
+                ..TypedExpr::new(sql, column.ty.clone()).with_extended_scale()
+            };
+        }
         let node = match (&self.table, column.source) {
             (Some(table), ColumnOrigin::Stored) => {
                 TypedExprKind::TableColumn(sql, Box::new(self.column_metadata(table, ordinal)))
@@ -201,6 +210,7 @@ impl ScopeTable {
         let columns = metas.iter().enumerate().map(|(n, meta)| ScopeColumn {
             nullable: meta.flags & flags::NOT_NULL == 0,
             coercibility: column_coercibility(meta),
+            is_unrounded: meta.is_unrounded,
             stored_type: meta.stored_type.clone(),
             // Keep the length only for an INT column. For other types, it follows from the column type.
             length: meta.length.filter(|_| meta.stored_type == Some(ColumnType::INT)),

@@ -211,7 +211,7 @@ impl Binder<'_> {
 
     /// Binds a top-level SELECT, with or without INTO.
     fn bind_select_statement(&mut self, mut query: AstQuery) -> SqlResult<Statement> {
-        let page = self.extract_calc_found_rows_limit(&mut query);
+        let page = self.extract_calc_found_rows_limit(&mut query)?;
         let variables = &self.ctx.session.variables;
         let limited = variables.get_int("sql_big_selects") == 0;
         let examined_max = limited.then(|| variables.get_int("max_join_size").unsigned_abs());
@@ -363,28 +363,29 @@ impl Binder<'_> {
     }
 
     /// Removes the LIMIT from a SQL_CALC_FOUND_ROWS query and returns it, so that the executor can count all
-    /// rows before applying it. Any query without LIMIT gets one from `sql_select_limit`.
-    fn extract_calc_found_rows_limit(&mut self, query: &mut AstQuery) -> Option<LimitOffset> {
-        let Some(limit) = &query.limit else {
-            let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
-            if select_limit < i64::MAX {
-                let count = Expr::synthetic(ExprKind::Int(select_limit.unsigned_abs()));
-                query.limit = Some(Limit { count, offset: None });
-            }
-            return None;
-        };
-        if !matches!(&query.body, QueryBody::Select(select) if select.calc_found_rows) {
-            return None;
+    /// rows before applying it. A client's query without LIMIT gets one from `sql_select_limit`.
+    fn extract_calc_found_rows_limit(&mut self, query: &mut AstQuery) -> SqlResult<Option<LimitOffset>> {
+        let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
+        if query.limit.is_none() && select_limit < i64::MAX && self.input.is_client_statement {
+            let count = Expr::synthetic(ExprKind::Int(select_limit.unsigned_abs()));
+            query.limit = Some(Limit { count, offset: None });
         }
-        // The grammar allows only a number or a parameter here.
-        let bind = |value: &Expr| match value.kind {
-            ExprKind::Param(number) => BindParameterSource::Parameter(number),
-            ExprKind::Int(number) => BindParameterSource::Constant(Value::UInt(number)),
-            _ => BindParameterSource::Constant(Value::UInt(u64::MAX)),
+        let Some(limit) = query.limit.take_if(|_| calculates_found_rows(&query.body)) else {
+            return Ok(None);
         };
-        let page = LimitOffset { count: bind(&limit.count), offset: limit.offset.as_ref().map(bind) };
-        query.limit = None;
-        Some(page)
+        let bind = |value: &Expr| match &value.kind {
+            ExprKind::Param(number) => Ok(BindParameterSource::Parameter(*number)),
+            ExprKind::Int(number) => Ok(BindParameterSource::Constant(Value::UInt(*number))),
+            ExprKind::Column { qualifier, name } => self
+                .find_local_variable(qualifier, name)
+                .map(|local| BindParameterSource::Local(local.slot))
+                .ok_or_else(|| SqlError::undeclared_variable(name)),
+            _ => Err(SqlError::syntax(&self.source_text(value), 1)),
+        };
+        Ok(Some(LimitOffset {
+            count: bind(&limit.count)?,
+            offset: limit.offset.as_ref().map(bind).transpose()?,
+        }))
     }
 
     pub(crate) fn plan_query(&mut self, query: &AstQuery) -> SqlResult<Query> {
@@ -500,5 +501,15 @@ impl Binder<'_> {
             ExprKind::Column { qualifier, name } if qualifier.is_empty() => Value::Text(name),
             _ => return self.bind_set_expression(value, &ColumnType::Null),
         }))
+    }
+}
+
+/// Returns whether the first SELECT has SQL_CALC_FOUND_ROWS.
+fn calculates_found_rows(body: &QueryBody) -> bool {
+    match body {
+        QueryBody::Select(select) => select.calc_found_rows,
+        QueryBody::Set { left, .. } => calculates_found_rows(left),
+        QueryBody::Nested(query) => calculates_found_rows(&query.body),
+        QueryBody::Values(_) => false,
     }
 }

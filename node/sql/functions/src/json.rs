@@ -268,11 +268,17 @@ pub(super) fn member_name_arg(args: &Args<'_>, at: usize) -> SqlResult<String> {
     args.text(at).map(String::from).map_err(|_| SqlError::json_document_null_key())
 }
 
-fn json_object(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    if args.len() % 2 == 1 {
-        let text = "Incorrect parameter count in the call to native function 'JSON_OBJECT'";
-        return Err(SqlError::new(1582, text).into());
+/// Fails unless the arguments from `first` on come in pairs.
+fn check_pairs(args: &Args<'_>, first: usize) -> SqlResult<()> {
+    if (args.len() - first).is_multiple_of(2) {
+        return Ok(());
     }
+    let name = args.name().to_ascii_uppercase();
+    Err(SqlError::new(1582, format!("Incorrect parameter count in the call to native function '{name}'")))
+}
+
+fn json_object(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+    check_pairs(args, 0)?;
     check_argument_size(args)?;
     let mut map = JsonObject::new();
     for at in (0..args.len()).step_by(2) {
@@ -369,6 +375,7 @@ pub(super) fn modify_at_path(target: &mut Json, steps: &[JsonPathLeg], new: Json
 }
 
 fn json_modify(args: &Args<'_>, mode: JsonModifyMode) -> FunctionResult {
+    check_pairs(args, 1)?;
     check_argument_size(args)?;
     let mut document = document(args, 0)?;
     for at in (1..args.len()).step_by(2) {

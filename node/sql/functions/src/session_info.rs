@@ -155,7 +155,7 @@ fn last_insert_id(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         let unsigned = args.text(0).ok().and_then(|text| text.parse::<u64>().ok());
         let value = unsigned.or_else(|| args.get(0).int().map(i64::cast_unsigned));
         session.statement.last_insert_id_expr = value;
-        session.last_insert_id = value.unwrap_or(session.last_insert_id);
+        session.last_insert_id = value.unwrap_or(0);
         return Ok(to_sqlite_value(value.into()));
     }
     Ok(to_sqlite_value(session.last_insert_id.into()))
@@ -183,7 +183,7 @@ fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }
     let session = ctx.session.lock();
     Ok(match &*name {
-        "last_insert_id" => to_sqlite_value(session.last_insert_id.into()),
+        "identity" | "last_insert_id" => to_sqlite_value(session.last_insert_id.into()),
         "warning_count" => session.previous_warning_counts.0.into(),
         "error_count" => session.previous_warning_counts.1.into(),
         "pseudo_thread_id" => session.connection_id.into(),

@@ -156,7 +156,13 @@ fn value_for_existing_rows(column: &ColumnDef) -> Option<String> {
         Some(ColumnDefault::Literal(text)) if matches!(column.ty, ColumnType::Timestamp(_)) => {
             Some(apply_utc_offset(text.into(), || SqlTimeZone::UTC).into_owned())
         }
-        Some(ColumnDefault::Literal(text)) => Some(text.clone()),
+        Some(ColumnDefault::Literal(text)) => Some(match (&column.ty, text.parse::<f32>()) {
+            (ColumnType::Float { .. }, Ok(number)) => f64::from(number).to_string(),
+            (ColumnType::Binary(length), _) => {
+                text.clone() + &"\0".repeat((*length as usize).saturating_sub(text.len()))
+            }
+            _ => text.clone(),
+        }),
         // The statement's time is filled in later, and an expression is evaluated by a rebuild.
         Some(ColumnDefault::CurrentTimestamp | ColumnDefault::Expression(_)) => None,
         Some(ColumnDefault::Null) | None if column.nullable => None,

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
+use node_sql_catalog::column_conversion::{
+    ColumnConverter, auto_increment_value, implicit_default, integer_value, parse_default_literal,
+};
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{Query, TableName};
 use node_sql_catalog::storage::catalog_rows::{key_after, table_key};
@@ -59,7 +61,7 @@ impl DdlExecutor<'_> {
             let session = self.engine.context.session.lock();
             session.variables.sql_mode().contains(SqlMode::NO_AUTO_VALUE_ON_ZERO)
         };
-        let mut largest = 0;
+        let mut largest = new.auto_increment.map_or(0, |next| i128::from(next.saturating_sub(1)));
         while let Some(rows) = self.read_batch(&mut rest, &mut batch)? {
             let mut converted = Vec::with_capacity(rows.len());
             for (_, row) in rows {
@@ -86,16 +88,20 @@ impl DdlExecutor<'_> {
                             convert(*position, column, type_change)?
                         };
                         let is_missing = before.is_null() || value == Value::Int(0) && !zero_is_a_value;
-                        let value = if is_missing { Value::Int(largest + 1) } else { value };
-                        if let Value::Int(value) = value {
-                            largest = largest.max(value);
-                        }
+                        let value = if is_missing {
+                            self.coerce_value(integer_value(largest + 1), column, (number, zeros))?
+                        } else {
+                            value
+                        };
+                        largest = largest.max(auto_increment_value(&value).unwrap_or(0).into());
                         Ok(value)
                     }
                     // Generated columns are computed below.
                     Some(_) if column.generated.is_some() => Ok(Value::Null),
                     Some(position) => convert(*position, column, type_change),
-                    None if column.auto_increment => Ok(Value::Int(number as i64)),
+                    None if column.auto_increment => {
+                        self.coerce_value(integer_value(largest + number as i128), column, (number, zeros))
+                    }
                     None if column.generated.is_some() => Ok(Value::Null),
                     None => self.new_column_value(column, number),
                 });

@@ -205,14 +205,14 @@ impl DmlExecutor<'_> {
         let check_early = || if references_itself(table) { Ok(()) } else { check_parents() };
         let new_key = writer.update_with_parent_check(key, old, new, &check_early)?.or_else(|duplicate| {
             // InnoDB checks the children of the old key before it inserts the new one.
-            self.apply_referential_actions(table, (key, old), Some(new), 0)?;
+            self.apply_referential_actions(table, (key, old), Some(new), &[])?;
             Err(duplicate.error)
         })?;
         if references_itself(table) {
             check_parents()?;
         }
         self.enforce_view_check_option(change.write_filter, &new_key)?;
-        self.apply_referential_actions(table, (key, old), Some(new), 0)?;
+        self.apply_referential_actions(table, (key, old), Some(new), &[])?;
         self.advance_auto_increment(table, new);
         Ok(())
     }
@@ -227,7 +227,7 @@ impl DmlExecutor<'_> {
         self.fire_triggers(table, (TriggerEvent::Delete, true), old, &mut [], 1)?;
         let deleted = self.write_row(ignore, || {
             self.row_writer(table).delete(key, old)?;
-            self.apply_referential_actions(table, (key, old), None, 0)
+            self.apply_referential_actions(table, (key, old), None, &[])
         })?;
         if deleted.is_some() {
             self.fire_triggers(table, (TriggerEvent::Delete, false), old, &mut [], 1)?;

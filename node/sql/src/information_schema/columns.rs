@@ -59,7 +59,7 @@ pub(super) fn escaped_expression(expression: &str) -> String {
 }
 
 pub(super) fn columns(table: &TableDef, viewer: &MetadataVisibility) -> Vec<Vec<Value>> {
-    let table = &*table.in_time_zone(viewer.zone);
+    let table = &*table.for_display(viewer.zone);
     let make = |(ordinal, column): (usize, &ColumnDef)| {
         let (default, generated) = default_text(column);
         let on_update = column.on_update_now.then(|| format!("on update {}", current_timestamp(&column.ty)));

@@ -51,6 +51,7 @@ impl Interpreter<'_, '_> {
             true => self.with_strict_mode(read),
             false => read(self),
         };
+        let is_found = first.is_some();
         if count.is_ok() || count.as_ref().is_err_and(|error| error.code == SqlError::too_many_rows().code) {
             for ((target, value), column) in
                 targets.iter().zip(first.unwrap_or_default()).zip(query.columns.iter())
@@ -60,8 +61,8 @@ impl Interpreter<'_, '_> {
         }
         let count = count?;
         let mut session = self.runner.context().session.lock();
-        (session.row_count, session.found_rows) = (count.cast_signed(), count);
-        if count == 0 {
+        (session.row_count, session.found_rows) = (is_found.into(), count);
+        if !is_found {
             session.add_condition(WarningLevel::Warning, &no_data_condition());
         }
         Ok(())

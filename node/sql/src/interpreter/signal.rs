@@ -6,7 +6,7 @@ use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::schema::stored_program::Signal;
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::Interpreter;
+use super::{HandledCondition, Interpreter};
 
 impl Interpreter<'_, '_> {
     pub(super) fn signal(&mut self, signal: &Signal) -> SqlResult<(SqlError, WarningLevel)> {
@@ -16,7 +16,8 @@ impl Interpreter<'_, '_> {
 
     pub(super) fn resignal(&mut self, signal: Option<&Signal>) -> SqlResult<(SqlError, WarningLevel)> {
         let text = "RESIGNAL when handler not active";
-        let (handled, level) = self.handled.last().cloned().ok_or_else(|| SqlError::new(1645, text))?;
+        let HandledCondition { condition: handled, level, .. } =
+            self.handled.last().cloned().ok_or_else(|| SqlError::new(1645, text))?;
         let mut error = handled.clone();
         if let Some(signal) = signal {
             error = self.build_condition(signal, Some(error))?;

@@ -71,6 +71,7 @@ impl StatementRunner for ProcedureRunner<'_> {
                 })
             })
             .inspect(|plan| self.session.note_ddl_text(&plan.statement, &piece.text))
+            .map_err(|error| self.session.commit_before_invalid_ddl(&piece.text, error))
     }
     fn read(
         &mut self,

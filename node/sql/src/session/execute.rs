@@ -1,7 +1,6 @@
 //! Dispatches and executes each kind of statement.
 
 use std::cell::{Cell, RefCell};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -11,9 +10,8 @@ use node_sql_catalog::context::WarningLevel;
 
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
-    AssignmentTarget, BindParameterSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics,
-    HandlerStatement, Insert, InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update,
-    is_diagnostic,
+    AssignmentTarget, Delete, ExplainFormat, ExplainStatement, GetDiagnostics, HandlerStatement, Insert,
+    InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update, is_diagnostic,
 };
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::session::xa::XaStatement;
@@ -66,7 +64,12 @@ impl Session {
                 return self.run_with_time_limit(query, |session| session.select(query, values, sink));
             }
             Statement::Explain(explained) => return self.explain(explained, values, sink),
-            Statement::Show(show) => return self.show(show, sink),
+            Statement::Show(show) => {
+                if matches!(show, Show::Maintenance { .. }) {
+                    self.commit()?;
+                }
+                return self.show(show, sink);
+            }
             Statement::Ddl(ddl) => {
                 let dropped_before = self.dropped_temporary_tables.len();
                 let defined = self.execute_ddl(ddl, values, sink);
@@ -242,7 +245,7 @@ impl Session {
 
     fn select(&mut self, query: &Query, values: BindValues<'_>, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let mut columns_sent = false;
-        let shown = returned_row_range(query, values);
+
         let mut number = 0;
         let interrupt = self.interrupt.clone();
         let count = self.run_query(query, values, &mut |row| {
@@ -256,7 +259,7 @@ impl Session {
                 sink.columns(&query.columns)?;
             }
             number += 1;
-            if shown.contains(&(number - 1)) { sink.row(row) } else { Ok(()) }
+            sink.row(row)
         });
         let count = count.map_err(|error| if columns_sent { error.without_retry() } else { error })?;
         if !columns_sent {
@@ -266,7 +269,7 @@ impl Session {
             let mut session = self.context.session.lock();
             session.row_count = -1;
             session.found_rows = count;
-            session.statement.rows_sent += count.min(shown.end).saturating_sub(shown.start);
+            session.statement.rows_sent += number;
         }
         sink.done(&self.completion())
     }
@@ -387,7 +390,7 @@ impl Session {
         values: BindValues<'_>,
     ) -> SqlResult<u64> {
         let mut found: Option<Vec<Value>> = None;
-        self.run_query(query, values, &mut |row| {
+        let count = self.run_query(query, values, &mut |row| {
             if found.is_some() {
                 return Err(SqlError::too_many_rows());
             }
@@ -397,7 +400,7 @@ impl Session {
         if !query.tables.is_empty() {
             self.interrupt.kill.check()?;
         }
-        self.context.session.lock().found_rows = found.is_some().into();
+        self.context.session.lock().found_rows = count;
         match found {
             Some(row) => {
                 let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();
@@ -648,16 +651,4 @@ impl Session {
             BindValues { names: using, parameters, declared_types: &declared_types, ..BindValues::default() };
         self.run_with_retry(text, Some(bound), sink)
     }
-}
-
-/// Returns the zero-based range of result rows that the client receives.
-fn returned_row_range(query: &Query, values: BindValues<'_>) -> Range<u64> {
-    let Some(page) = &query.page else { return 0..u64::MAX };
-    let number = |bind: &BindParameterSource| match values.resolve(bind) {
-        Value::Int(number) => u64::try_from(*number).unwrap_or(0),
-        Value::UInt(number) => *number,
-        other => other.text().parse().unwrap_or(0),
-    };
-    let from = page.offset.as_ref().map_or(0, number);
-    from..from.saturating_add(number(&page.count))
 }

@@ -8,6 +8,7 @@ use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::Statement;
 use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, TableName};
 use node_sql_catalog::storage::row_store::TxnOptions;
+use node_sql_frontend::is_committing_ddl;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::locks::ddl_targets;
@@ -40,6 +41,9 @@ impl Session {
             Ddl::DropTable { tables, if_exists, temporary } => {
                 let tables = self.drop_temporary_tables(tables, *if_exists, *temporary)?;
                 if tables.is_empty() {
+                    if !temporary {
+                        self.commit()?;
+                    }
                     return self.complete_dml(DmlResult::default(), sink);
                 }
                 rest = Ddl::DropTable { tables, if_exists: *if_exists, temporary: false };
@@ -113,6 +117,14 @@ impl Session {
             _ => String::new(),
         };
         self.complete_dml(DmlResult { affected, info, ..DmlResult::default() }, sink)
+    }
+
+    /// Returns the error for a statement that could not be planned. MySQL commits the open transaction as soon as it
+    /// has parsed DDL, even if the statement names a missing table or is otherwise invalid.
+    pub(super) fn commit_before_invalid_ddl(&mut self, sql: &str, error: SqlError) -> SqlError {
+        let mode = self.context.session.lock().variables.sql_mode();
+        let commits = self.in_transaction() && !self.is_read_only() && is_committing_ddl(sql, mode);
+        if commits { self.commit().err().unwrap_or(error) } else { error }
     }
 
     pub(super) fn note_ddl_text(&mut self, statement: &Statement, text: &str) {

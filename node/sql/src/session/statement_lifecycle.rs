@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_locks::memory_budget;
-use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::session::retry::MAX_ATTEMPTS;
@@ -58,12 +57,7 @@ impl Session {
             self.engine.release_metadata_locks();
         }
         if let Err(error) = &result {
-            let mut session = self.context.session.lock();
-            if !session.resignalled {
-                session.clear_warnings();
-            }
-            session.add_condition(WarningLevel::Error, error);
-            session.row_count = -1;
+            self.context.session.lock().record_error(error);
         }
         self.record_statement_end(sql, begun, result.as_ref().err());
         result
@@ -125,7 +119,7 @@ impl Session {
         let plan = self.plan(sql);
         self.record_statement_type(sql, plan.as_deref());
         self.context.instance.counters.record_statement(plan.as_ref().ok().and_then(|plan| plan.counter));
-        let plan = plan?;
+        let plan = plan.map_err(|error| self.commit_before_invalid_ddl(sql, error))?;
         if let Some((account, rules)) =
             self.limits.as_ref().filter(|(_, rules)| rules.questions + rules.updates > 0)
         {

@@ -661,6 +661,9 @@ pub struct ColumnMeta {
     /// The collation coercibility of an expression, if it is known from translating the statement.
     #[serde(skip)]
     pub coercibility: Option<Coercibility>,
+    /// The column of a merged derived table has more decimals than its type displays.
+    #[serde(skip)]
+    pub is_unrounded: bool,
 }
 
 impl ColumnMeta {
@@ -678,6 +681,7 @@ impl ColumnMeta {
             stored_type: None,
             length: None,
             coercibility: None,
+            is_unrounded: false,
         }
     }
 }

@@ -11,7 +11,7 @@ use node_sql_types::collation::{Collation, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::temporal::is_zero_date;
-use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags, format_float};
+use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags};
 
 use crate::binder::Binder;
 
@@ -99,7 +99,8 @@ fn format_default_value(value: &Value, ty: &ColumnType) -> String {
             Value::Double(number),
             Float { digits: Some((_, scale)), .. } | Double { digits: Some((_, scale)), .. },
         ) => format!("{number:.*}", usize::from(*scale)),
-        (Value::Double(number), Float { .. }) => format_float(*number as f32),
+        // Rows get more digits than are displayed.
+        (Value::Double(number), Float { .. }) => (*number as f32).to_string(),
         (value, ty) if ty.is_zerofill() => format!("{:0>1$}", value.text(), ty.protocol_length() as usize),
         (value, _) => value.text().into_owned(),
     }

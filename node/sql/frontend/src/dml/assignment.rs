@@ -214,6 +214,10 @@ impl TypedExpr {
                 let sql = sql!("({}||{})", quote_text(json::INTERNAL_JSON_PREFIX), value.sql());
                 value.with_sql(sql)
             }
+            // A binary string gets the bytes of a column in its own character set.
+            (TypeClass::Text, TypeClass::Blob) if value.is_column() => {
+                Self::new(value.coerce_to(ty), ty.clone())
+            }
             // TEXT and BLOB columns get the bytes of a BIT value; shorter string types get its decimal
             // digits.
             (_, TypeClass::Text | TypeClass::Blob) if ty.is_lob() => value.bit_as_bytes(),
@@ -224,7 +228,7 @@ impl TypedExpr {
     }
 
     /// Returns the value as a column would store it.
-    pub(super) fn as_stored_in_column(&self, column: &ColumnDef) -> Sql {
+    pub(crate) fn as_stored_in_column(&self, column: &ColumnDef) -> Sql {
         let ty = &column.ty;
         match type_class(ty) {
             _ if *ty == ColumnType::Json => self.cast(ty).sql(),

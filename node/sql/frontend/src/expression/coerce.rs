@@ -46,7 +46,7 @@ impl TypedExpr {
         Self { digits: DecimalScale::Declared, ..self.clone() }
     }
 
-    fn as_conditional(&self) -> Option<&ConditionalExpr> {
+    pub(super) fn as_conditional(&self) -> Option<&ConditionalExpr> {
         match &self.node {
             TypedExprKind::Conditional(choice) => Some(choice),
             _ => None,

@@ -147,6 +147,15 @@ impl ConditionalExpr {
     }
 }
 
+impl TypedExpr {
+    /// Returns whether rounding to the displayed scale may change the value, and not only its trailing zeros.
+    pub(crate) fn has_hidden_digits(&self) -> bool {
+        self.has_extended_scale()
+            && !self.is_parameter()
+            && self.as_conditional().is_none_or(|choice| choice.values.iter().any(Self::has_hidden_digits))
+    }
+}
+
 fn branch_as_string(value: &TypedExpr) -> Sql {
     match type_class(&value.ty) {
         // As a number, an integer would be displayed with the scale of the other branches.

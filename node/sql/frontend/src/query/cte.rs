@@ -1,5 +1,6 @@
 //! Binding of WITH clauses, including recursive common table expressions.
 
+use node_sql_catalog::catalog::ColumnDef;
 use node_sql_parser::ast::{
     Cte, JoinKind, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
@@ -12,7 +13,7 @@ use super::select::{
 use crate::binder::{Binder, BoundCte};
 use crate::ddl::columns::apply_column_names;
 use crate::expression::aggregates::has_aggregate_or_window;
-use crate::expression::type_rules::max_char_length;
+use crate::expression::type_rules::{TypeClass, decimal, max_char_length, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
@@ -155,7 +156,21 @@ impl Binder<'_> {
 impl TypedExpr {
     /// Coerces a recursive member's value to the column type set by the anchor, checking its length or range.
     pub(crate) fn coerce_to_anchor_column(&self, column: &ColumnMeta) -> Sql {
-        let sql = self.coerce_to(&column.ty);
+        let (from, to) = (type_class(&self.ty), type_class(&column.ty));
+        let sql = match to {
+            _ if from == to || from == TypeClass::Null => self.coerce_to(&column.ty),
+            TypeClass::Null => sql!("in_length({},0,{})", self.as_string(), quote_text(&column.name)),
+            TypeClass::Text | TypeClass::Blob => self.coerce_to(&column.ty),
+            _ => {
+                // The range is checked below.
+                let ty = match column.ty {
+                    ColumnType::Int { kind, .. } if kind != IntKind::Big => ColumnType::BIGINT,
+                    ColumnType::Decimal { scale, .. } => decimal(65, scale.into()),
+                    _ => column.ty.clone(),
+                };
+                self.clone().coerce_for_assignment(&ty).as_stored_in_column(&ColumnDef::new(&column.name, ty))
+            }
+        };
         match column.ty {
             ColumnType::Char { length, .. } | ColumnType::VarChar { length, .. }
                 if max_char_length(&self.ty) > length =>

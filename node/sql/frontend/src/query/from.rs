@@ -12,6 +12,7 @@ use node_sql_parser::ast::{
     QualifiedName, Query, QueryBody, SelectListItem, Statement, TableRef,
 };
 use node_sql_parser::{parse_expression_text, parse_view};
+use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
@@ -344,6 +345,10 @@ impl Binder<'_> {
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
         let text = std::mem::replace(&mut self.input.text, Cow::Owned(view.query.clone()));
         let database = self.mode.database.replace(view.database.clone());
+        let collation = self.input.collation;
+        self.input.collation = Collation::by_name(&view.creation_context.connection)
+            .filter(|_| table.id != 0)
+            .unwrap_or(collation);
         let merged = !view.temptable && is_mergeable(&query);
         let list = match &query.body {
             // A view's ORDER BY may read select items that the statement does not use, so in such a view all
@@ -360,6 +365,7 @@ impl Binder<'_> {
         // A LOCAL CHECK OPTION ignores the conditions of underlying views that have no CHECK OPTION.
         let options = SelectOptions {
             unfiltered: self.mode.local_check && self.mode.view_depth > 0 && view.check.is_none(),
+            materialized: !merged,
             expose_bases: changed
                 && !view.temptable
                 && may_be_updatable(&query)
@@ -378,7 +384,7 @@ impl Binder<'_> {
         }
         self.mode.view_depth -= 1;
         (self.scopes, self.ctes, self.input.text, self.mode.database) = (scopes, named, text, database);
-        (self.input.locals, self.mode.definer) = (locals, definer);
+        (self.input.locals, self.mode.definer, self.input.collation) = (locals, definer, collation);
         let accesses = std::mem::replace(&mut self.output.accesses, accesses);
         Ok((selected?, accesses))
     }

@@ -53,6 +53,8 @@ pub(crate) struct SelectOptions {
     pub(crate) dependencies: bool,
     /// The query is a scalar subquery.
     pub(crate) scalar: bool,
+    /// The query is a view that is never merged.
+    pub(crate) materialized: bool,
 }
 
 /// The functional dependencies of a derived table, as pairs of determinant and dependent column indexes.
@@ -348,7 +350,7 @@ impl Binder<'_> {
             let sql = self.select_with_ordered_assignments(select, &clauses)?;
             return Ok(BoundQuery { column_dependencies, merged, ..BoundQuery::new(sql, columns) });
         }
-        let (mut list, unrounded) = self.select_list_sql(select, context, &items, &clauses);
+        let (mut list, unrounded) = self.select_list_sql(select, context, &items, &clauses, &mut columns);
         for (n, (key, is_rolled_up)) in keys.iter().enumerate() {
             list.push(sql!("{} AS k{},{} AS g{}", key.sql(), n, u8::from(*is_rolled_up), n));
             columns.push(key.result_metadata(String::new()));
@@ -511,6 +513,7 @@ impl Binder<'_> {
         context: SelectContext<'_>,
         items: &[BoundSelectItem],
         clauses: &BoundClauses,
+        columns: &mut [ColumnMeta],
     ) -> (Vec<Sql>, bool) {
         let is_derived = context.options.dependencies;
         let compared = context.compared || select.distinct;
@@ -520,11 +523,16 @@ impl Binder<'_> {
             && !select.distinct
             && !items.iter().any(BoundSelectItem::has_window_function);
         let stored = clauses.materializes_rows(select, context, items);
+        let is_merged = is_derived && !stored && !context.options.materialized && select.from.is_some();
         let mut list = Vec::with_capacity(items.len());
         for (n, BoundSelectItem { value, .. }) in items.iter().enumerate() {
             let sql = match context.recursion.and_then(|recursion| recursion.columns.get(n)) {
                 Some(column) => value.coerce_to_anchor_column(column),
                 None if exact => value.unrounded().sql(),
+                None if is_merged && value.has_hidden_digits() => {
+                    columns[n].is_unrounded = true;
+                    value.unrounded().sql()
+                }
                 // ENUM and SET values are sent in their display form, and IF and CASE with the scale of the
                 // selected branch.
                 None if is_client_result && value.ty.has_empty_string_member() => value.as_string(),

@@ -221,7 +221,9 @@ impl Binder<'_> {
                 Ok(n) if (1..=items.len()).contains(&n) => return Ok(Some(n)),
                 _ => return Err(SqlError::unknown_column(n.to_string(), clause)),
             },
-            ExprKind::Column { qualifier, name } if qualifier.is_empty() => {
+            ExprKind::Column { qualifier, name }
+                if qualifier.is_empty() && self.find_local_variable(qualifier, name).is_none() =>
+            {
                 // Match an aliased expression first, then a column with that result name.
                 let expression = |item: &BoundSelectItem| {
                     item.column_ref.is_none()
