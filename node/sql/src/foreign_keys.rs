@@ -16,7 +16,7 @@ use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, p
 use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
-use node_sql_types::types::Value;
+use node_sql_types::types::{ColumnType, Value};
 
 use crate::dml::DmlExecutor;
 use crate::rows::RowWriter;
@@ -258,6 +258,13 @@ impl DmlExecutor<'_> {
             let mut new = old.clone();
             for (position, column) in columns.iter().enumerate() {
                 new[*column] = match (action, after) {
+                    // A stored TIMESTAMP is already in UTC.
+                    ("CASCADE", Some(after))
+                        if matches!(table.columns[*column].ty, ColumnType::Timestamp(_))
+                            && !after[position].is_null() =>
+                    {
+                        after[position].clone()
+                    }
                     ("CASCADE", Some(after)) => self
                         .convert_value(after[position].clone(), &table.columns[*column], 1, true)
                         .map_err(|_| row_referenced_error(child))?,
@@ -266,6 +273,9 @@ impl DmlExecutor<'_> {
             }
             self.apply_row_expressions(table, &mut new, 1, true)?;
             writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
+            if table.foreign_keys.len() > 1 {
+                self.check_parents(table, Some(&old), &new)?;
+            }
             self.apply_referential_actions(table, (&row_key, &old), Some(&new), ancestors)?;
         }
         Ok(())

@@ -535,6 +535,7 @@ impl<'p> Interpreter<'p, '_> {
         {
             let mut session = self.runner.context().session.lock();
             session.save_warning_counts();
+            session.statement.rand_states.clear();
             session.begin_retry_scope();
         }
         let result = loop {

@@ -96,13 +96,16 @@ impl ColumnConverter<'_> {
                 let text = self.convert_to_column_charset(fit_double_to_length(value, *length), column)?;
                 self.truncate_to_char_length(text, *length, name)
             }
-            ColumnType::Text { kind, .. } => {
-                let mut text = self.convert_to_column_charset(value, column)?;
+            ColumnType::Text { kind, collation } => {
+                let text = self.convert_to_column_charset(value, column)?;
                 if text.len() <= kind.max_bytes() {
                     return Ok(Value::Text(text));
                 }
-                text.truncate(text.floor_char_boundary(kind.max_bytes()));
-                self.reject_or_warn_truncated(SqlError::too_long(name, self.row), name, Value::Text(text))
+                let length = match collation.max_char_bytes() {
+                    1 => kind.max_bytes(),
+                    _ => text[..text.floor_char_boundary(kind.max_bytes())].chars().count(),
+                };
+                self.truncate_to_char_length(text, length as u32, name)
             }
             ColumnType::Binary(length) => {
                 let mut padded = self.truncate_to_byte_length(

@@ -44,6 +44,7 @@ use super::translate_row_expression;
 use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
 use crate::ddl::columns::{apply_column_names, check_column_name};
 use crate::ddl::table_validation::{check_auto_increment, check_table_definition, name_check_constraints};
+use crate::dml::assignment::keeps_quotient_digits;
 use crate::expression::functions::is_volatile;
 use crate::query::from::{has_outer_join, may_be_updatable, where_subquery_reads_own_table};
 use crate::query::select::SelectOptions;
@@ -206,9 +207,10 @@ impl Binder<'_> {
         query: &Query,
     ) -> SqlResult<CreateTableSelect> {
         self.mode.access = TableAccess::DmlSource;
-        let query = self.plan_query(query)?;
+        let unrounded = keeps_quotient_digits(query);
+        let mut rows = self.bind_query(query, SelectOptions { unrounded, ..SelectOptions::default() })?;
         let mut selected: Vec<ColumnDef> = Vec::new();
-        for meta in &query.columns {
+        for meta in &rows.columns {
             if selected.iter().any(|column| column.name.eq_ignore_ascii_case(&meta.name)) {
                 return Err(SqlError::duplicate_column(&meta.name));
             }
@@ -217,6 +219,9 @@ impl Binder<'_> {
                 None => self.column_def_from_result(meta)?,
             });
         }
+        let types: Vec<_> = selected.iter().map(|column| &column.ty).collect();
+        let sql = self.coerce_rows_for_assignment(query, &mut rows, &types);
+        let query = self.finish_query(&sql, rows.columns);
         let first = table.columns.len();
         table.columns.extend(selected);
         Ok(CreateTableSelect { kind, columns: (first..table.columns.len()).collect(), query })

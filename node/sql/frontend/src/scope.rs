@@ -45,6 +45,7 @@ pub(crate) struct ScopeColumn {
     pub(crate) invisible: bool,
     /// Whether the value has more decimals than its type displays.
     pub(crate) is_unrounded: bool,
+    pub(crate) is_constant: bool,
     pub(crate) coercibility: Coercibility,
     /// The type that the column gets in a created table or view, if it differs from `ty`.
     pub(crate) stored_type: Option<ColumnType>,
@@ -66,6 +67,7 @@ impl ScopeColumn {
             source,
             invisible: false,
             is_unrounded: false,
+            is_constant: false,
             coercibility: Coercibility::Implicit,
             stored_type: None,
             length: None,
@@ -211,6 +213,7 @@ impl ScopeTable {
             nullable: meta.flags & flags::NOT_NULL == 0,
             coercibility: column_coercibility(meta),
             is_unrounded: meta.is_unrounded,
+            is_constant: meta.is_constant,
             stored_type: meta.stored_type.clone(),
             // Keep the length only for an INT column. For other types, it follows from the column type.
             length: meta.length.filter(|_| meta.stored_type == Some(ColumnType::INT)),

@@ -207,6 +207,38 @@ impl Expr {
         self.walk(&mut |part| all.push(part));
         all
     }
+    /// Returns the direct operands that [`Self::walk`] visits.
+    pub fn operands_mut(&mut self) -> Vec<&mut Self> {
+        match &mut self.kind {
+            ExprKind::Assign(_, inner)
+            | ExprKind::Not(inner)
+            | ExprKind::Negate(inner)
+            | ExprKind::BitNot(inner)
+            | ExprKind::IsNull(inner, _)
+            | ExprKind::IsBool(inner, ..)
+            | ExprKind::InQuery(inner, ..)
+            | ExprKind::Quantified(_, inner, ..)
+            | ExprKind::Cast(inner, _)
+            | ExprKind::CastArray(inner, _)
+            | ExprKind::Using(inner, _)
+            | ExprKind::Introduced(inner, _)
+            | ExprKind::Collate(inner, _) => vec![inner],
+            ExprKind::Binary(_, left, right) | ExprKind::Regexp(left, right, _) => vec![left, right],
+            ExprKind::Between(value, low, high, _) => vec![value, low, high],
+            ExprKind::Like { value, pattern, .. } => vec![value, pattern],
+            ExprKind::DateAdd(base, interval, _) => vec![base, &mut interval.amount],
+            ExprKind::In(value, items, _) | ExprKind::Match(items, value, _) => {
+                once(&mut **value).chain(items).collect()
+            }
+            ExprKind::Row(items) => items.iter_mut().collect(),
+            ExprKind::Function(call) => call.args.iter_mut().collect(),
+            ExprKind::Case { operand, whens, otherwise } => {
+                let arms = whens.iter_mut().flat_map(|(when, then)| [when, then]);
+                operand.iter_mut().chain(otherwise).map(|one| &mut **one).chain(arms).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
     /// Visits this expression and all its subexpressions in pre-order, without entering subqueries.
     pub fn walk<'e>(&'e self, visit: &mut dyn FnMut(&'e Expr)) {
         visit(self);

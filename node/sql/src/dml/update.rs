@@ -71,7 +71,9 @@ impl DmlExecutor<'_> {
         let mut is_buffering = several;
         search.tables = targets.iter().map(|target| target.table.id).collect();
         swap(&mut search);
-        let (mut buffer, mut count, mut scanned_index) = (RowBuffer::default(), 0, None);
+        // As in MySQL, one table is changed after the other, which matters for foreign keys between them.
+        let mut buffers: Vec<_> = targets.iter().map(|_| RowBuffer::default()).collect();
+        let (mut count, mut scanned_index) = (0, None);
         // The set of rows already seen cannot grow without bound: the rows are locked, so they count towards
         // the transaction size limit.
         let mut seen = HashSet::new();
@@ -87,7 +89,7 @@ impl DmlExecutor<'_> {
                 let index = self.engine.slot.lock().search.index;
                 is_buffering |= scanned_index.replace(index) != Some(index) && target.may_move_row_in(index);
                 if is_buffering {
-                    buffer.push(position, key, values)?;
+                    buffers[position].push(position, key, values)?;
                     continue;
                 }
                 swap(&mut search);
@@ -103,9 +105,10 @@ impl DmlExecutor<'_> {
         });
         swap(&mut search);
         found?;
-        let mut rows = buffer.into_reader();
-        while let Some(row) = rows.next()? {
-            change(row)?;
+        for mut rows in buffers.into_iter().map(RowBuffer::into_reader) {
+            while let Some(row) = rows.next()? {
+                change(row)?;
+            }
         }
         Ok(count)
     }

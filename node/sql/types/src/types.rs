@@ -664,6 +664,9 @@ pub struct ColumnMeta {
     /// The column of a merged derived table has more decimals than its type displays.
     #[serde(skip)]
     pub is_unrounded: bool,
+    /// MySQL's optimizer treats this column of a derived table as a constant.
+    #[serde(skip)]
+    pub is_constant: bool,
 }
 
 impl ColumnMeta {
@@ -682,6 +685,7 @@ impl ColumnMeta {
             length: None,
             coercibility: None,
             is_unrounded: false,
+            is_constant: false,
         }
     }
 }

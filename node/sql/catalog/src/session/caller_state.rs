@@ -16,6 +16,7 @@ pub struct CallerState {
     warning_count: u64,
     /// The program's statements use the same slots.
     saved_values: HashMap<i64, Value>,
+    rand_states: HashMap<i64, (u32, u32)>,
     strict_dml: bool,
     has_strict_caller: bool,
     ignore_errors: bool,
@@ -32,6 +33,7 @@ impl CallerState {
             warnings: take(&mut session.warnings),
             warning_count: take(&mut session.warning_count),
             saved_values: take(&mut statement.saved_values),
+            rand_states: take(&mut statement.rand_states),
             strict_dml: take(&mut statement.strict_dml),
             has_strict_caller: replace(&mut statement.has_strict_caller, is_strict),
             ignore_errors: take(&mut statement.ignore_errors),
@@ -53,6 +55,7 @@ impl CallerState {
         }
         let statement = &mut session.statement;
         statement.saved_values = self.saved_values;
+        statement.rand_states = self.rand_states;
         statement.strict_dml = self.strict_dml;
         statement.has_strict_caller = self.has_strict_caller;
         statement.ignore_errors = self.ignore_errors;

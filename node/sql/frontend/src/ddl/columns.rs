@@ -194,6 +194,10 @@ impl Binder<'_> {
     pub(crate) fn column_def_from_result(&self, meta: &ColumnMeta) -> SqlResult<ColumnDef> {
         let ty = match meta.stored_type.as_ref().unwrap_or(&meta.ty) {
             ColumnType::Null => ColumnType::Binary(0),
+            // A string parameter has the largest length, which would fill the row.
+            ColumnType::VarChar { length: 16_383, collation } if meta.org_name.is_empty() => {
+                ColumnType::Text { kind: LobKind::for_length(65_535), collation: *collation }
+            }
             other => other.clone(),
         };
         let nullable = meta.flags & flags::NOT_NULL == 0;

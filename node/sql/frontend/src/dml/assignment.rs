@@ -247,7 +247,7 @@ impl TypedExpr {
 
 /// Returns whether INSERT … SELECT stores all digits of a quotient. MySQL's temporary table for DISTINCT or GROUP BY
 /// rounds them, except that arithmetic on aggregates is computed afterwards.
-pub(super) fn keeps_quotient_digits(query: &Query) -> bool {
+pub(crate) fn keeps_quotient_digits(query: &Query) -> bool {
     let QueryBody::Select(select) = &query.body else { return false };
     let is_rounded = |expr: &Expr| {
         let is_computed_later = matches!(expr.kind, ExprKind::Binary(..)) && has_aggregate(expr);

@@ -26,9 +26,9 @@ impl Binder<'_> {
         let mut parts = Vec::new();
         for cte in &with.queries {
             let alias = self.new_alias("w");
-            let scopes = std::mem::take(&mut self.scopes);
+            let scopes = self.scopes.clone();
             let recursive = with.recursive && reads_table(&cte.query.body, &cte.name);
-            let uses = self.assignments.uses;
+            let (uses, calls) = (self.assignments.uses, self.volatility.builtin_calls);
             let selected = match recursive {
                 true => self.bind_nested_query(false, |binder| binder.bind_recursive_cte(cte, &alias))?,
                 false if with.recursive && subquery_reads_table(&cte.query.body, &cte.name) => {
@@ -40,8 +40,12 @@ impl Binder<'_> {
             let columns = apply_column_names(selected.columns, &cte.columns)?;
             let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
             let level = if recursive { ",level" } else { "" };
-            // Materialize a CTE that assigns variables, so that all references share one evaluation.
-            let materialized = if self.assignments.uses > uses { "MATERIALIZED " } else { "" };
+            // Materialize a CTE that assigns variables or calls RAND() or UUID(), so that all references share one evaluation.
+            let materialized = if self.assignments.uses > uses || self.volatility.builtin_calls > calls {
+                "MATERIALIZED "
+            } else {
+                ""
+            };
             parts.push(sql!("{}({}{}) AS {}({})", &alias, names, level, materialized, selected.sql));
             self.ctes.retain(|n| n.sql != alias);
             let (name, depends) = (cte.name.clone(), selected.column_dependencies);
@@ -80,6 +84,7 @@ impl Binder<'_> {
         let mut columns = apply_column_names(first.columns, &cte.columns)?;
         for column in &mut columns {
             column.flags &= !flags::NOT_NULL;
+            column.is_constant = false;
         }
         let (sql, depends) = (alias.to_owned(), ColumnDependencies::new());
         self.ctes.push(BoundCte {

@@ -3,6 +3,7 @@
 mod items;
 mod order;
 mod rollup;
+mod rollup_windows;
 mod union;
 
 use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody, Select, TableRef};
@@ -135,6 +136,13 @@ fn move_locking_to_last_operand(query: &Query) -> Query {
 }
 
 impl Binder<'_> {
+    /// Binds the subquery of IN, ANY or ALL. Its quotients keep all their digits, like those of the other operand,
+    /// unless MySQL stores them in a temporary table.
+    pub(crate) fn bind_compared_subquery(&mut self, query: &Query) -> SqlResult<BoundQuery> {
+        let unrounded = matches!(&query.body, QueryBody::Select(select) if select.group_by.is_empty());
+        self.bind_subquery_with_options(query, SelectOptions { unrounded, ..SelectOptions::default() })
+    }
+
     /// Binds a subquery of an expression.
     pub(crate) fn bind_subquery(&mut self, query: &Query) -> SqlResult<BoundQuery> {
         self.bind_subquery_with_options(query, SelectOptions::default())
@@ -281,9 +289,10 @@ impl Binder<'_> {
             return self.bind_rollup(select, context.query);
         }
         self.scopes.push(Scope::new());
-        let selected = self.bind_select_in_scope(select, context)?;
+        let mut selected = self.bind_select_in_scope(select, context)?;
         let aggregates = self.scopes.pop().is_some_and(|scope| scope.has_aggregates);
         let one_row = select.from.is_none() || (select.group_by.is_empty() && aggregates);
+        selected.columns.iter_mut().for_each(|column| column.is_constant |= one_row);
         Ok(BoundQuery { single_row: one_row, ..selected })
     }
 
@@ -523,9 +532,12 @@ impl Binder<'_> {
             && !select.distinct
             && !items.iter().any(BoundSelectItem::has_window_function);
         let stored = clauses.materializes_rows(select, context, items);
+        let is_constant = |value: &TypedExpr| value.constant || value.is_parameter();
+        let is_one_distinct_row = select.distinct && items.iter().all(|item| is_constant(&item.value));
         let is_merged = is_derived && !stored && !context.options.materialized && select.from.is_some();
         let mut list = Vec::with_capacity(items.len());
         for (n, BoundSelectItem { value, .. }) in items.iter().enumerate() {
+            columns[n].is_constant = is_merged && is_constant(value) || is_one_distinct_row;
             let sql = match context.recursion.and_then(|recursion| recursion.columns.get(n)) {
                 Some(column) => value.coerce_to_anchor_column(column),
                 None if exact => value.unrounded().sql(),

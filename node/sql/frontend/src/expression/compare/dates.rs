@@ -99,6 +99,15 @@ fn compare_with_full_datetime(date: &TypedExpr, datetime: Sql) -> (Sql, Sql) {
 }
 
 impl Binder<'_> {
+    /// Returns whether a name refers to a stored program's variable, or to a constant column of a derived table.
+    fn names_constant(&self, qualifier: &[String], name: &str) -> bool {
+        let is_constant = self.scopes.iter().rev().find_map(|scope| {
+            let (table, column) = scope.find_column(qualifier, name).ok()??;
+            Some(scope.tables[table].columns[column].is_constant)
+        });
+        is_constant == Some(true) || self.find_local_variable(qualifier, name).is_some()
+    }
+
     /// Drops the time of day from a string that is compared with a DATE, if both operands reference columns.
     pub(super) fn truncate_string_to_date(
         &self,
@@ -109,10 +118,10 @@ impl Binder<'_> {
         let day = |text: &TypedExpr| {
             TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
         };
-        // A stored program's variable is constant during a statement.
+
         let references_columns = |written: &Expr| {
             written.contains(|part| match &part.kind {
-                ExprKind::Column { qualifier, name } => self.find_local_variable(qualifier, name).is_none(),
+                ExprKind::Column { qualifier, name } => !self.names_constant(qualifier, name),
                 _ => false,
             })
         };

@@ -188,7 +188,7 @@ impl Binder<'_> {
         let mut row = None;
         let values: Vec<TypedExpr> = match &value.kind {
             ExprKind::Subquery(query) if may_be_row_valued(value) => {
-                let selected = self.bind_subquery(query)?;
+                let selected = self.bind_compared_subquery(query)?;
                 let alias = self.new_alias("s");
                 let column = |(n, meta)| TypedExpr::derived_column(&alias, n, meta);
                 let values = selected.columns.iter().enumerate().map(column).collect();
@@ -199,7 +199,7 @@ impl Binder<'_> {
                 row_elements(value).iter().map(|item| self.bind_expr(item)).collect::<SqlResult<Vec<_>>>()?
             }
         };
-        let selected = self.bind_subquery(query)?;
+        let selected = self.bind_compared_subquery(query)?;
         if selected.columns.len() != values.len() {
             return Err(SqlError::operand_columns(values.len()));
         }
@@ -262,7 +262,7 @@ impl Binder<'_> {
         }
         reject_limit(query)?;
         let left = self.bind_expr(value)?;
-        let selected = self.bind_subquery(query)?;
+        let selected = self.bind_compared_subquery(query)?;
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
         let alias = self.new_alias("s");
         let mut other = TypedExpr::derived_column(&alias, 0, column);

@@ -5,6 +5,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, flags};
 
 use super::order::{order_clause, order_term};
+use super::rollup_windows::has_window;
 use super::{BoundQuery, SelectContext};
 use crate::binder::{Binder, RollupLevel};
 use crate::expression::type_rules::collate_clause;
@@ -17,6 +18,15 @@ impl Binder<'_> {
     pub(super) fn bind_rollup(&mut self, select: &Select, query: Option<&Query>) -> SqlResult<BoundQuery> {
         let terms = select.group_by.len();
         let order_by = query.map(|query| query.order_by.as_slice()).unwrap_or_default();
+        if select
+            .items
+            .iter()
+            .filter_map(SelectListItem::expr)
+            .chain(order_by.iter().map(|item| &item.expr))
+            .any(has_window)
+        {
+            return self.bind_rollup_with_windows(select, query);
+        }
         let aliases: Vec<String> = select.items.iter().filter_map(SelectListItem::alias).collect();
         let position_of = |term: &Expr, columns: &[ColumnMeta]| match &term.kind {
             ExprKind::Int(n) => Some(usize::try_from(*n).unwrap_or(0).wrapping_sub(1)),
