@@ -10,7 +10,6 @@ mod signal;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use self::assignments::Conversions;
 use node_sql_catalog::catalog::ParameterMode;
 use node_sql_catalog::context::{KillSignal, SessionContext, Warning, WarningLevel};
 use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
@@ -22,6 +21,7 @@ use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 
+use self::assignments::Conversions;
 use crate::connection::BindValues;
 use crate::diagnostics::get_diagnostics;
 use crate::spill::row_buffer::{RowBuffer, RowBufferReader};
@@ -86,6 +86,8 @@ pub(crate) trait StatementRunner {
     fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()>;
     /// Looks up a procedure. Fails with 1305 if it does not exist.
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>>;
+    /// Returns whether the handlers of the program may catch an error.
+    fn can_handle(&self, error: &SqlError) -> bool;
     fn context(&self) -> &SessionContext;
 }
 
@@ -149,10 +151,8 @@ pub(crate) fn call(
         }
         let mut value = Value::Null;
         if parameter.mode != ParameterMode::Out {
-            value = with_strict_mode(&called.program, &runner.context().clone(), || {
-                runner.evaluate(argument, values)
-            })
-            .map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
+            value = with_strict_mode(&runner.context().clone(), || runner.evaluate(argument, values))
+                .map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
             has_side_effects |= argument.calls_stored_functions;
         }
         locals.push(called.program.convert_for_variable(locals.len(), value, runner.context())?);
@@ -444,7 +444,7 @@ impl<'p> Interpreter<'p, '_> {
     /// Runs the handler for an error, or returns the error if there is none.
     fn handle_error(&mut self, error: SqlError) -> SqlResult<ProgramControlFlow> {
         let Some(handler) =
-            self.find_handler(&error, WarningLevel::Error).filter(|_| error.retry_reason().is_none())
+            self.find_handler(&error, WarningLevel::Error).filter(|_| self.runner.can_handle(&error))
         else {
             return Err(error);
         };
@@ -500,7 +500,6 @@ impl<'p> Interpreter<'p, '_> {
                 Some(_) => Ok(()),
                 None => Err(not_open()),
             },
-
             _ => Err(SqlError::internal("expected OPEN, FETCH or CLOSE")),
         }
     }
@@ -562,10 +561,11 @@ impl<'p> Interpreter<'p, '_> {
 
     /// Runs a statement and handles its conditions. Each assignment of a SET counts as a statement.
     fn run_sql(&mut self, piece: &SqlFragment) -> SqlResult<ProgramControlFlow> {
-        let (mut position, mut count) = (0, 1);
+        let (mut position, mut count, mut is_diagnostic) = (0, 1, false);
         while position < count {
             let result = self.run_with_retry(piece, |run, statement| {
-                if !statement.is_diagnostic() {
+                is_diagnostic = statement.is_diagnostic();
+                if !is_diagnostic {
                     run.runner.context().session.lock().clear_warnings();
                 }
                 let Statement::Set(items) = statement else { return run.execute_statement(statement) };
@@ -573,6 +573,7 @@ impl<'p> Interpreter<'p, '_> {
                 items.get(position).map_or(Ok(()), |item| run.set_item(item))
             });
             let flow = match result {
+                Ok(()) if is_diagnostic => ProgramControlFlow::Next,
                 Ok(()) => self.handle_warning()?,
                 Err(error) => self.handle_error(error)?,
             };
@@ -624,7 +625,7 @@ impl<'p> Interpreter<'p, '_> {
 
     fn with_strict_mode<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
         let context = self.runner.context().clone();
-        with_strict_mode(self.program, &context, || read(self))
+        with_strict_mode(&context, || read(self))
     }
 
     fn evaluate_condition(&mut self, piece: &SqlFragment) -> SqlResult<bool> {
@@ -633,12 +634,8 @@ impl<'p> Interpreter<'p, '_> {
 }
 
 /// Evaluates a value for a program's variable. In strict mode, conditions that would be warnings become errors.
-fn with_strict_mode<T>(
-    program: &StoredProgram,
-    context: &SessionContext,
-    read: impl FnOnce() -> SqlResult<T>,
-) -> SqlResult<T> {
-    let strict = program.sql_mode.is_strict();
+fn with_strict_mode<T>(context: &SessionContext, read: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
+    let strict = context.session.lock().variables.is_strict();
     let outer = std::mem::replace(&mut context.session.lock().statement.strict_dml, strict);
     let result = read();
     let mut session = context.session.lock();

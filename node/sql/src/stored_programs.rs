@@ -241,6 +241,12 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
         procedure(self.view, database, name)
     }
+    fn can_handle(&self, error: &SqlError) -> bool {
+        // A deadlock, conflict or lock wait timeout must reach the calling statement, which rolls back.
+        error.retry_reason().is_none()
+            && !error.rolls_back_transaction()
+            && error.code != SqlError::lock_timeout().code
+    }
     fn context(&self) -> &SessionContext {
         &self.engine.context
     }

@@ -136,6 +136,27 @@ fn check_waits_that_end_without_the_lock([a, b, c]: &mut [Conn; 3]) {
         "{report}"
     );
 
+    // A function's handler can catch neither a lock wait timeout nor a deadlock.
+    run(
+        b,
+        "CREATE FUNCTION careless() RETURNS INT DETERMINISTIC BEGIN \
+         DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; DELETE FROM t WHERE id = 1; RETURN 1; END",
+    );
+    run_all(a, "BEGIN; UPDATE t SET n = 8 WHERE id IN (1, 2)");
+    run(b, "SET innodb_lock_wait_timeout = 1");
+    assert_eq!(error_code(&b.query_drop("SET @x = careless()")), Some(1205));
+    run(b, "SET innodb_lock_wait_timeout = DEFAULT");
+    run_all(b, "BEGIN; SELECT * FROM t WHERE id = 3 FOR UPDATE");
+    let close_cycle = |_: &mut Conn| run_all(a, "UPDATE t SET n = 8 WHERE id = 3; COMMIT");
+    assert_eq!(
+        run_blocked(
+            (b, "SET @x = careless()"),
+            (c, "SELECT COUNT(*) FROM performance_schema.data_lock_waits"),
+            close_cycle
+        ),
+        Some(1213)
+    );
+
     // As in InnoDB, two transactions can both lock a missing row, and then deadlock when both insert it.
     run_all(a, "BEGIN; UPDATE t SET n = 0; SELECT * FROM child WHERE id = 5 FOR UPDATE");
     run_all(b, "BEGIN; SELECT * FROM child WHERE id = 5 FOR UPDATE");

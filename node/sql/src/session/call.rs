@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::{
     AssignmentTarget, CallStatement, ExplainStatement, Query, Statement, StatementPlan,
 };
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
 use node_sql_frontend::translate_program_statement;
-use node_sql_types::error::{RetryReason, SqlResult};
+use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session, StatementCompletion};
@@ -105,6 +106,9 @@ impl StatementRunner for ProcedureRunner<'_> {
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
         procedure(&self.session.schema_view(), database, name)
     }
+    fn can_handle(&self, error: &SqlError) -> bool {
+        error.retry_reason().is_none()
+    }
     fn context(&self) -> &SessionContext {
         &self.session.context
     }
@@ -118,6 +122,12 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let outs = interpreter::call(call, values, &mut ProcedureRunner { session: self, sink })?;
+        // The procedure may have dropped the caller's default database.
+        if let Some(name) = self.database().filter(|name| *name != call.database)
+            && self.schema_view().database(&name)?.is_none()
+        {
+            self.context.session.lock().database = None;
+        }
         let (mut columns, mut values) = (Vec::new(), Vec::new());
         for OutParameter { column, target, value } in outs {
             if matches!(target, AssignmentTarget::Parameter(_)) {

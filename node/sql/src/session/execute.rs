@@ -245,7 +245,6 @@ impl Session {
 
     fn select(&mut self, query: &Query, values: BindValues<'_>, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let mut columns_sent = false;
-
         let mut number = 0;
         let interrupt = self.interrupt.clone();
         let count = self.run_query(query, values, &mut |row| {

@@ -252,7 +252,7 @@ impl CompiledRoutine {
         match &self.routine.returns {
             Some(ty) => {
                 let column = ColumnDef::new(format!("{}()", self.routine.name), ty.clone());
-                self.program.convert_to_column(value, &column, context)
+                StoredProgram::convert_to_column(value, &column, self.program.sql_mode, context)
             }
             None => Ok(value),
         }
@@ -267,17 +267,19 @@ impl StoredProgram {
         value: Value,
         context: &SessionContext,
     ) -> SqlResult<Value> {
-        self.convert_to_column(value, &self.variables[slot], context)
+        // For an argument, this is still the caller's mode.
+        let mode = context.session.lock().variables.sql_mode();
+        Self::convert_to_column(value, &self.variables[slot], mode, context)
     }
 
     fn convert_to_column(
-        &self,
         value: Value,
         column: &ColumnDef,
+        mode: SqlMode,
         context: &SessionContext,
     ) -> SqlResult<Value> {
-        let strict = self.sql_mode.is_strict();
-        let zeros = AllowedZeroDates::from_sql_mode(self.sql_mode);
+        let strict = mode.is_strict();
+        let zeros = AllowedZeroDates::from_sql_mode(mode);
         let mut warn = |level, error: SqlError| context.session.lock().add_condition(level, &error);
         ColumnConverter { strict, row: 1, zone: SqlTimeZone::UTC, zero_dates: zeros, warn: &mut warn }
             .convert(value, column)

@@ -53,6 +53,7 @@ impl Binder<'_> {
             let ty = if all[0].ty == ColumnType::Date { ColumnType::Date } else { ColumnType::DateTime(6) };
             let is_converted = |bound: &&mut TypedExpr| {
                 is_date_column
+                    && (bound.constant || bound.is_parameter())
                     && is_date_bound(bound)
                     && type_class(&bound.ty) != TypeClass::DateTime
                     && bound.literal_value() != Some(&Value::Int(0))

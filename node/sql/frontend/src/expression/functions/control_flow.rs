@@ -236,9 +236,7 @@ impl Binder<'_> {
         let node = match forms.len() {
             count @ 2..
                 if type_class(&ty).is_temporal()
-                    && (has_cast_parameter(&args)
-                        || mixes_bound_time(&args)
-                        || fsp(&ty) > 0 && args.iter().any(|arg| arg.ty == ColumnType::Date)) =>
+                    && (has_cast_parameter(&args) || mixes_bound_time(&args)) =>
             {
                 let tests = forms[..count - 1].iter().map(|form| sql!("({} IS NOT NULL)", form)).collect();
                 let selector = BranchSelector::Case { tests, otherwise: true };

@@ -80,7 +80,9 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
 fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     match &value.ty {
         // Converting a FLOAT through its string form would round it differently.
-        ColumnType::Float { .. } => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
+        ColumnType::Float { .. } | ColumnType::Double { .. } => {
+            TypedExpr::new(value.as_real(), ColumnType::DOUBLE)
+        }
         _ => value.as_number(),
     }
 }
