@@ -48,7 +48,9 @@ IN_HANDLER = (
     "RESIGNAL{|| SET MYSQL_ERRNO = 5| SQLSTATE '45001'| SQLSTATE '01001'}",
     "GET STACKED DIAGNOSTICS CONDITION 1 @code = {MYSQL_ERRNO|RETURNED_SQLSTATE}",
 )
-CONDITION = "{a = 1|a < b|b IS NULL|a|TRUE|FALSE|(SELECT v FROM t WHERE id >= a) = 5|EXISTS (SELECT 1 FROM t WHERE id = b)}"
+CONDITION = (
+    "{a = 1|a < b|b IS NULL|a|TRUE|FALSE|(SELECT v FROM t WHERE id >= a) = 5|EXISTS (SELECT 1 FROM t WHERE id = b)}"
+)
 HANDLED = ("SQLEXCEPTION", "SQLEXCEPTION", "SQLWARNING", "NOT FOUND", "1062", "1264", "SQLSTATE '23000'")
 DECLARATIONS = "DECLARE b TINYINT DEFAULT 2; DECLARE c CURSOR FOR SELECT v FROM t WHERE id > a ORDER BY id;"
 # The kind and name of each program, and the text before and after its body.
@@ -111,7 +113,9 @@ class Writer(Expander):
         return Step(f"BEGIN DECLARE i INT DEFAULT 0; {label}: {start} {limit}", body, f"{end}; END;")
 
     def branch(self, depth: int, extra: tuple[str, ...]) -> Step:
-        start, end = self.choice([(f"IF {CONDITION}", "IF"), (f"CASE WHEN {CONDITION}", "CASE"), ("CASE a WHEN 1", "CASE")])
+        start, end = self.choice(
+            [(f"IF {CONDITION}", "IF"), (f"CASE WHEN {CONDITION}", "CASE"), ("CASE a WHEN 1", "CASE")]
+        )
         otherwise = self.choice(["", f"ELSE {self.trace()}"])
         return Step(f"{self.expand(start)} THEN BEGIN", self.steps(depth, extra), f"END; {otherwise} END {end};")
 

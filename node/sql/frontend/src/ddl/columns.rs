@@ -91,7 +91,7 @@ fn check_string_length(column: &mut ColumnDef, strict: bool) -> SqlResult<()> {
     Ok(())
 }
 
-/// Formats a default value as the column would display it, with its scale and ZEROFILL padding.
+/// Formats a default value with its scale and ZEROFILL padding.
 fn format_default_value(value: &Value, ty: &ColumnType) -> String {
     use ColumnType::{Double, Float};
     match (value, ty) {

@@ -47,7 +47,7 @@ fn is_volatile_builtin(call: &FunctionCall) -> bool {
 
 /// Returns whether an expression calls `LAST_INSERT_ID(expr)`.
 pub(crate) fn sets_last_insert_id(expr: &Expr) -> bool {
-    expr.contains(|part| matches!(&part.kind, ExprKind::Function(call) if call.name == "last_insert_id" && !call.args.is_empty()))
+    expr.contains_call(|call| call.name == "last_insert_id" && !call.args.is_empty())
 }
 
 /// Returns whether an expression calls a stored function, other than in a subquery that reads tables.

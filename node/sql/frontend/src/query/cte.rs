@@ -40,7 +40,8 @@ impl Binder<'_> {
             let columns = apply_column_names(selected.columns, &cte.columns)?;
             let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
             let level = if recursive { ",level" } else { "" };
-            // Materialize a CTE that assigns variables or calls RAND() or UUID(), so that all references share one evaluation.
+            // Materialize a CTE that assigns variables or calls RAND() or UUID(), so that all references
+            // share one evaluation.
             let materialized = if self.assignments.uses > uses || self.volatility.builtin_calls > calls {
                 "MATERIALIZED "
             } else {

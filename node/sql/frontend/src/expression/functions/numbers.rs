@@ -79,7 +79,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
 /// Converts the first argument of FORMAT to the number that is formatted.
 fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     match &value.ty {
-        // Converting a FLOAT through its string form would round it differently.
+        // The string form of a FLOAT, or of a conditional expression's branch, would round differently.
         ColumnType::Float { .. } | ColumnType::Double { .. } => {
             TypedExpr::new(value.as_real(), ColumnType::DOUBLE)
         }

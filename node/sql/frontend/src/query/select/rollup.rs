@@ -18,13 +18,8 @@ impl Binder<'_> {
     pub(super) fn bind_rollup(&mut self, select: &Select, query: Option<&Query>) -> SqlResult<BoundQuery> {
         let terms = select.group_by.len();
         let order_by = query.map(|query| query.order_by.as_slice()).unwrap_or_default();
-        if select
-            .items
-            .iter()
-            .filter_map(SelectListItem::expr)
-            .chain(order_by.iter().map(|item| &item.expr))
-            .any(has_window)
-        {
+        let items = select.items.iter().filter_map(SelectListItem::expr);
+        if items.chain(order_by.iter().map(|item| &item.expr)).any(has_window) {
             return self.bind_rollup_with_windows(select, query);
         }
         let aliases: Vec<String> = select.items.iter().filter_map(SelectListItem::alias).collect();

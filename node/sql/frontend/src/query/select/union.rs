@@ -144,13 +144,16 @@ impl Binder<'_> {
                     return rows;
                 }
                 // SQLite's UNION sorts its result, whereas MySQL keeps the input order.
-                self.distinct_rows(&rows, columns)
+                let alias = self.new_alias("u");
+                sql!(
+                    "SELECT DISTINCT {} FROM ({}) AS {}",
+                    collated_column_list(&alias, columns, true),
+                    rows,
+                    alias
+                )
             }
             SetExpression::IntersectOrExcept { keyword, all: false, sides } => {
-                let mut sides = sql_of(&**sides);
-                // Of equal strings, such as 'a' and 'A', SQLite would keep the last and MySQL keeps the first.
-                sides[0] = self.distinct_rows(&sides[0], columns);
-                Sql::join(sides, keyword)
+                Sql::join(sql_of(&**sides), keyword)
             }
             SetExpression::IntersectOrExcept { keyword, all: true, sides } => {
                 let sides: Vec<Sql> =
@@ -159,11 +162,6 @@ impl Binder<'_> {
                 sql!("SELECT {} FROM ({}) AS {}", names, Sql::join(sides, keyword), self.new_alias("u"))
             }
         }
-    }
-
-    fn distinct_rows(&mut self, rows: &Sql, columns: &[ColumnMeta]) -> Sql {
-        let alias = self.new_alias("u");
-        sql!("SELECT DISTINCT {} FROM ({}) AS {}", collated_column_list(&alias, columns, true), rows, alias)
     }
 
     fn bind_set_operand(&mut self, body: &QueryBody, compared: bool) -> SqlResult<SetOperand> {
