@@ -8,6 +8,7 @@ from collections import Counter
 from typing import TextIO
 
 from pymysql.connections import Connection
+from rounds import count_verdicts
 from schedules import execute
 from statements import Server
 from templates import Expander
@@ -118,5 +119,7 @@ def run_script(sessions: list[Connection], expander: Expander, log: TextIO) -> s
 
 
 def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    sessions = [server.connect(None) for server in servers]
-    return Counter(run_script(sessions, Expander(f"{seed} {number}", TERMS), log) for number in range(count))
+    def run_case(sessions: list[Connection], number: int) -> str:
+        return run_script(sessions, Expander(f"{seed} {number}", TERMS), log)
+
+    return count_verdicts(servers, (), run_case, count, log)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TextIO
 
 from pymysql.connections import Connection
+from rounds import count_verdicts
 from schedules import execute
 from statements import Server
 from templates import Expander
@@ -146,18 +147,17 @@ def shrink(sessions: list[Connection], programs: list[Step], call: str) -> None:
 
 
 def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    sessions, verdicts, writer = [server.connect(None) for server in servers], Counter[str](), Writer(seed)
-    for session in sessions:
-        for sql in SCHEMA:
-            session.query(sql)
-    for _ in range(count):
+    writer = Writer(seed)
+
+    def run_case(sessions: list[Connection], _: int) -> str:
         call, outer = writer.choice(list(OUTER_PROGRAMS.items()))
         extra = CALLS + SAVEPOINTS * call.startswith("CALL")
         programs = [*(writer.program(*inner) for inner in INNER_PROGRAMS), writer.program(*outer, extra)]
         expected, found = (run(session, programs, call) for session in sessions)
-        verdicts[IDENTICAL if expected == found else OTHER_RESULT] += 1
         if expected != found:
             shrink(sessions, programs, call)
             results = (run(session, programs, call) for session in sessions)
             print(*(program for program in programs if program.body), *results, sep="\t", file=log, flush=True)
-    return verdicts
+        return IDENTICAL if expected == found else OTHER_RESULT
+
+    return count_verdicts(servers, SCHEMA, run_case, count, log)
