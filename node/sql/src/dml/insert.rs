@@ -497,7 +497,8 @@ impl DmlExecutor<'_> {
             Some(new) => {
                 state.affected += 2;
                 state.record_last_value(&insert.table, &new);
-                if state.last_value.cast_signed() > 0 {
+                // The update may have taken the value that the next row would get.
+                if state.last_value == state.next {
                     state.record_explicit_value(state.last_value);
                 }
             }
