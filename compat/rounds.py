@@ -15,7 +15,7 @@ def count_verdicts(
     count: int,
     log: TextIO,
 ) -> Counter[str]:
-    """Calls `run_case` with each case's number. Some cases crash MySQL 8.0.33, and then both sessions start over."""
+    """Calls `run_case` with each case's number. If MySQL loses the connection, both sessions start over."""
     sessions, verdicts = list[Connection](), Counter[str]()
     for number in range(count):
         if not sessions:

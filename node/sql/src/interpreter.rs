@@ -635,8 +635,10 @@ impl<'p> Interpreter<'p, '_> {
 
 /// Evaluates a value for a program's variable. In strict mode, conditions that would be warnings become errors.
 fn with_strict_mode<T>(context: &SessionContext, read: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
-    let strict = context.session.lock().variables.is_strict();
-    let outer = std::mem::replace(&mut context.session.lock().statement.strict_dml, strict);
+    let mut session = context.session.lock();
+    let strict = session.variables.is_strict();
+    let outer = std::mem::replace(&mut session.statement.strict_dml, strict);
+    drop(session);
     let result = read();
     let mut session = context.session.lock();
     session.statement.strict_dml = outer;

@@ -245,6 +245,7 @@ impl Aggregate for GroupConcat {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let (separator, mode, positions) = (args.bytes(0)?, args.text(1)?, (2..args.len()).step_by(2));
         let mut value = args.bytes(2)?;
+        args.check_memory_limit(value.len())?;
         for at in positions.clone().skip(1) {
             let part = args.bytes(at)?;
             args.check_memory_limit(value.len() + part.len())?;

@@ -40,10 +40,10 @@ impl Session {
 
     /// Returns the user variable with which a client has configured its dump.
     fn dump_option(&self, name: &str) -> Option<String> {
-        let variables = &self.context.session.lock().user_variables;
+        let session = self.context.session.lock();
         ["source", "master"]
             .iter()
-            .find_map(|prefix| variables.get(&format!("{prefix}_{name}"))?.value.display())
+            .find_map(|prefix| session.user_variable(&format!("{prefix}_{name}"))?.display())
     }
 
     /// Serves COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID.

@@ -168,7 +168,7 @@ impl TypedExpr {
             TypeClass::Null => sql!("in_length({},0,{})", self.as_string(), quote_text(&column.name)),
             TypeClass::Text | TypeClass::Blob => self.coerce_to(&column.ty),
             _ => {
-                // The range is checked below.
+                // Wide types do not clamp the value. The range of an integer is checked below.
                 let ty = match column.ty {
                     ColumnType::Int { kind, .. } if kind != IntKind::Big => ColumnType::BIGINT,
                     ColumnType::Decimal { scale, .. } => decimal(65, scale.into()),

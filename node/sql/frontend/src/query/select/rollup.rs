@@ -5,11 +5,11 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, flags};
 
 use super::order::{order_clause, order_term};
-use super::rollup_windows::has_window;
 use super::{BoundQuery, SelectContext};
 use crate::binder::{Binder, RollupLevel};
 use crate::expression::type_rules::collate_clause;
 use crate::expression::typed_expr::TypedExpr;
+use crate::expression::windows::find_window_function;
 use crate::sql::{Sql, sql};
 
 impl Binder<'_> {
@@ -19,7 +19,7 @@ impl Binder<'_> {
         let terms = select.group_by.len();
         let order_by = query.map(|query| query.order_by.as_slice()).unwrap_or_default();
         let items = select.items.iter().filter_map(SelectListItem::expr);
-        if items.chain(order_by.iter().map(|item| &item.expr)).any(has_window) {
+        if items.chain(order_by.iter().map(|item| &item.expr)).find_map(find_window_function).is_some() {
             return self.bind_rollup_with_windows(select, query);
         }
         let aliases: Vec<String> = select.items.iter().filter_map(SelectListItem::alias).collect();

@@ -12,10 +12,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use super::{BoundQuery, SelectOptions};
 use crate::binder::Binder;
 use crate::expression::aggregates::has_aggregate;
-
-pub(super) fn has_window(expr: &Expr) -> bool {
-    expr.contains_call(|call| call.over.is_some())
-}
+use crate::expression::windows::find_window_function;
 
 fn column_name(position: usize) -> String {
     format!("rollup column {position}")
@@ -23,7 +20,7 @@ fn column_name(position: usize) -> String {
 
 /// Moves the largest parts of an expression that read the groups to the derived table's select list.
 fn move_operands(expr: &mut Expr, items: &mut Vec<SelectListItem>) {
-    if has_window(expr) || matches!(expr.kind, ExprKind::Row(_)) {
+    if find_window_function(expr).is_some() || matches!(expr.kind, ExprKind::Row(_)) {
         if let ExprKind::Function(call) = &mut expr.kind
             && let Some(window) = &mut call.over
         {
@@ -64,7 +61,7 @@ impl Binder<'_> {
                 .cloned()
                 .ok_or_else(|| SqlError::unsupported("SELECT * with ROLLUP and window functions"))?;
             let name = item.alias().or_else(|| expr.column_name()).unwrap_or_else(|| self.source_text(&expr));
-            if has_window(&expr) {
+            if find_window_function(&expr).is_some() {
                 groups.items[position] = SelectListItem::Expr(Expr::synthetic(ExprKind::Null), None);
                 move_operands(&mut expr, &mut groups.items);
             } else {
