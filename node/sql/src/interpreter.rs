@@ -559,34 +559,24 @@ impl<'p> Interpreter<'p, '_> {
         result
     }
 
-    /// Runs a statement and handles its conditions. Each assignment of a SET counts as a statement.
+    /// Runs a statement and handles its conditions.
     fn run_sql(&mut self, piece: &SqlFragment) -> SqlResult<ProgramControlFlow> {
-        let (mut position, mut count, mut is_diagnostic) = (0, 1, false);
-        while position < count {
-            let result = self.run_with_retry(piece, |run, statement| {
-                is_diagnostic = statement.is_diagnostic();
-                if !is_diagnostic {
-                    run.runner.context().session.lock().clear_warnings();
-                }
-                let Statement::Set(items) = statement else { return run.execute_statement(statement) };
-                count = items.len();
-                items.get(position).map_or(Ok(()), |item| run.set_item(item))
-            });
-            let flow = match result {
-                Ok(()) if is_diagnostic => ProgramControlFlow::Next,
-                Ok(()) => self.handle_warning()?,
-                Err(error) => self.handle_error(error)?,
-            };
-            if !matches!(flow, ProgramControlFlow::Next) {
-                return Ok(flow);
+        let is_diagnostic = self.run_with_retry(piece, |run, statement| {
+            if !statement.is_diagnostic() {
+                run.runner.context().session.lock().clear_warnings();
             }
-            position += 1;
+            run.execute_statement(statement).map(|()| statement.is_diagnostic())
+        });
+        match is_diagnostic {
+            Ok(true) => Ok(ProgramControlFlow::Next),
+            Ok(false) => self.handle_warning(),
+            Err(error) => self.handle_error(error),
         }
-        Ok(ProgramControlFlow::Next)
     }
 
     fn execute_statement(&mut self, statement: &Statement) -> SqlResult<()> {
         match statement {
+            Statement::Set(items) => items.iter().try_for_each(|item| self.set_item(item)),
             Statement::GetDiagnostics(request) => {
                 let condition =
                     request.condition.as_ref().map(|number| self.query_single_value(number)).transpose()?;

@@ -43,6 +43,7 @@ pub use ddl::view_dependencies::{ViewDependencies, view_dependencies};
 pub use ddl::views::current_view_columns;
 pub use expression::functions::builtin_functions;
 pub use expression::out_of_range::out_of_range_expression;
+pub use expression::type_rules::{TypeClass, type_class};
 pub use implicit_commit::is_committing_ddl;
 use sql::sql;
 
@@ -104,8 +105,12 @@ fn parse_and_bind_program_statement(
     piece: &SqlFragment,
     ctx: &TranslateContext<'_>,
 ) -> SqlResult<StatementPlan> {
-    let ParsedStatement { statement, parameters, assigned, .. } =
+    let ParsedStatement { mut statement, parameters, assigned, .. } =
         parse_statement(&piece.text, program.sql_mode)?;
+    if let (node_sql_parser::ast::Statement::Set(items), Some(position)) = (&mut statement, piece.assignment)
+    {
+        *items = vec![items.swap_remove(position)];
+    }
     let mut binder = binder::Binder::new(ctx, &piece.text);
     binder.assignments.names = assigned;
     binder.input.locals = piece.locals.clone();

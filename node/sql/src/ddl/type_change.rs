@@ -4,21 +4,13 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_catalog::plan::Query;
-use node_sql_frontend::translate_for_column;
+use node_sql_frontend::{translate_for_column, type_class};
 use node_sql_types::error::SqlResult;
 use node_sql_types::literals::quote_identifier;
-use node_sql_types::types::{ColumnType, StorageClass};
+use node_sql_types::types::ColumnType;
 
 use super::DdlExecutor;
 use crate::connection::with_translate_context;
-
-fn is_number(ty: &ColumnType) -> bool {
-    !matches!(ty.storage_class(), StorageClass::Text | StorageClass::Blob)
-}
-
-fn is_temporal(ty: &ColumnType) -> bool {
-    matches!(ty, ColumnType::Date | ColumnType::Time(_) | ColumnType::DateTime(_) | ColumnType::Timestamp(_))
-}
 
 fn conversion_expression(before: &ColumnDef, to: &ColumnType) -> Option<String> {
     let name = quote_identifier(&before.name);
@@ -26,9 +18,19 @@ fn conversion_expression(before: &ColumnDef, to: &ColumnType) -> Option<String> 
         (ColumnType::Bit(_), _)
         | (ColumnType::Int { .. }, ColumnType::Enum { .. } | ColumnType::Set { .. }) => return None,
         // A string gets the number as it is displayed.
-        (from, _) if is_number(from) && !is_number(to) && !is_temporal(to) => format!("CONCAT({name})"),
-        (ColumnType::Enum { .. } | ColumnType::Set { .. }, _) if is_number(to) => name,
-        (from, _) if is_temporal(from) && is_number(to) && *to != ColumnType::Year => name,
+        (from, _)
+            if type_class(from).is_number()
+                && !type_class(to).is_number()
+                && !type_class(to).is_temporal() =>
+        {
+            format!("CONCAT({name})")
+        }
+        (ColumnType::Enum { .. } | ColumnType::Set { .. }, _) if type_class(to).is_number() => name,
+        (from, _)
+            if type_class(from).is_temporal() && type_class(to).is_number() && *to != ColumnType::Year =>
+        {
+            name
+        }
         (ColumnType::Date, ColumnType::Time(_))
         | (ColumnType::Time(_), ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_)) => {
             name

@@ -35,6 +35,18 @@ impl Conversions {
     }
 }
 
+/// Returns whether a variable of type `to` could misread a value without knowing that its type is `from`.
+fn needs_coercion(from: &ColumnType, to: &ColumnType) -> bool {
+    use ColumnType::{Char, Decimal, Double, Float, Int, Text, VarChar};
+    match (from, to) {
+        (Int { .. } | Double { .. } | Char { .. } | VarChar { .. } | Text { .. }, _)
+        | (Decimal { .. }, Double { .. } | Float { .. } | Int { unsigned: false, .. } | VarChar { .. }) => {
+            false
+        }
+        _ => discriminant(from) != discriminant(to),
+    }
+}
+
 impl Interpreter<'_, '_> {
     /// Executes SELECT … INTO. The first row is assigned even if a second one makes the statement fail.
     pub(super) fn select_into(&mut self, query: &Query, targets: &[AssignmentTarget]) -> SqlResult<()> {
@@ -113,15 +125,7 @@ impl Interpreter<'_, '_> {
         value: Value,
         from: &ColumnType,
     ) -> SqlResult<()> {
-        if discriminant(from) == discriminant(&self.program.variables[slot].ty)
-            || matches!(
-                from,
-                ColumnType::Int { .. }
-                    | ColumnType::Char { .. }
-                    | ColumnType::VarChar { .. }
-                    | ColumnType::Text { .. }
-            )
-        {
+        if !needs_coercion(from, &self.program.variables[slot].ty) {
             return self.assign(slot, Ok(value));
         }
         let conversion = self.conversions.get(slot, from);

@@ -395,22 +395,23 @@ impl Session {
             }
             found = Some(row.to_vec());
             Ok(())
-        })?;
-        if !query.tables.is_empty() {
+        });
+        if count.is_ok() && !query.tables.is_empty() {
             self.interrupt.kill.check()?;
         }
-        self.context.session.lock().found_rows = count;
-        match found {
-            Some(row) => {
-                let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();
+        // The first row is assigned even if a second one makes the statement fail.
+        if let Some(row) = found {
+            let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();
+            if count.as_ref().err().is_none_or(|error| error.code == SqlError::too_many_rows().code) {
                 self.assign_user_variables(targets.iter().cloned().zip(row), &types)?;
-                Ok(1)
             }
-            None => {
-                self.context.session.lock().add_condition(WarningLevel::Warning, &no_data_condition());
-                Ok(0)
-            }
+            self.context.session.lock().found_rows = count?;
+            return Ok(1);
         }
+        let mut session = self.context.session.lock();
+        session.found_rows = count?;
+        session.add_condition(WarningLevel::Warning, &no_data_condition());
+        Ok(0)
     }
 
     fn explain(

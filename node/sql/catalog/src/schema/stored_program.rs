@@ -38,6 +38,8 @@ pub struct SqlFragment {
     /// The variables in scope, innermost last.
     pub locals: Arc<Vec<LocalVariable>>,
     pub target: Option<FragmentTarget>,
+    /// If the text is a SET with several assignments, the position of the one that this fragment executes.
+    pub assignment: Option<usize>,
     /// The cached plan, with the catalog version for which it was built. Set only if the plan does not depend
     /// on the session.
     plan: Mutex<Option<(u64, Arc<StatementPlan>)>>,
@@ -45,7 +47,10 @@ pub struct SqlFragment {
 
 impl SqlFragment {
     pub fn new(text: String, locals: Arc<Vec<LocalVariable>>) -> Self {
-        Self { text, locals, target: None, plan: Mutex::default() }
+        Self { text, locals, target: None, assignment: None, plan: Mutex::default() }
+    }
+    pub fn only_assignment(self, position: usize) -> Self {
+        Self { assignment: Some(position), ..self }
     }
     pub fn assigned_to(self, target: FragmentTarget) -> Self {
         Self { target: Some(target), ..self }
@@ -104,6 +109,7 @@ pub enum ProgramStatement {
 }
 
 /// A `BEGIN … END` block.
+#[derive(Default)]
 pub struct Block {
     pub label: Option<String>,
     /// Declared variables with their DEFAULT expressions.

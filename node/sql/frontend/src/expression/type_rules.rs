@@ -11,7 +11,7 @@ use crate::sql::Sql;
 
 /// The category of a type, which determines how it is compared and used in arithmetic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TypeClass {
+pub enum TypeClass {
     Null,
     Int,
     Decimal,
@@ -23,7 +23,7 @@ pub(crate) enum TypeClass {
     DateTime,
 }
 
-pub(crate) fn type_class(ty: &ColumnType) -> TypeClass {
+pub fn type_class(ty: &ColumnType) -> TypeClass {
     match ty {
         ColumnType::Null => TypeClass::Null,
         ColumnType::Int { .. } | ColumnType::Bit(_) | ColumnType::Year => TypeClass::Int,
@@ -41,10 +41,10 @@ pub(crate) fn type_class(ty: &ColumnType) -> TypeClass {
 }
 
 impl TypeClass {
-    pub(crate) fn is_number(self) -> bool {
+    pub fn is_number(self) -> bool {
         matches!(self, Self::Int | Self::Decimal | Self::Double)
     }
-    pub(crate) fn is_temporal(self) -> bool {
+    pub fn is_temporal(self) -> bool {
         matches!(self, Self::Date | Self::Time | Self::DateTime)
     }
 }

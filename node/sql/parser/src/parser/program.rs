@@ -13,6 +13,7 @@ use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
 use super::statement::CONDITION_ITEMS;
+use crate::ast::Statement;
 use crate::column_types::with_collation;
 use crate::lexer::{TokenKind, tokenize};
 use crate::program_rules::{LabelStack, ProgramKind, check_allowed_in_program, check_unique_declaration};
@@ -202,7 +203,17 @@ impl Parser<'_> {
         }
         let statement = self.parse_any_statement()?;
         check_allowed_in_program(scope.kind, &word, &statement)?;
-        Ok(ProgramStatement::Sql(scope.sql_fragment(&self.text[start..self.end()])))
+        let fragment = || scope.sql_fragment(&self.text[start..self.end()]);
+        Ok(match statement {
+            // Each assignment is a statement: it sees the earlier ones, and a handler continues after it.
+            Statement::Set(items) if items.len() > 1 => {
+                let body = (0..items.len())
+                    .map(|at| ProgramStatement::Sql(fragment().only_assignment(at)))
+                    .collect();
+                ProgramStatement::Block(Block { body, ..Block::default() })
+            }
+            _ => ProgramStatement::Sql(fragment()),
+        })
     }
 
     /// Rejects `SET variable = DEFAULT` for a local variable.
