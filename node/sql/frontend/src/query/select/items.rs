@@ -177,7 +177,11 @@ impl Binder<'_> {
         }
     }
 
-    fn bind_star(&mut self, qualifier: &[String], items: &mut Vec<BoundSelectItem>) -> SqlResult<()> {
+    pub(super) fn bind_star(
+        &mut self,
+        qualifier: &[String],
+        items: &mut Vec<BoundSelectItem>,
+    ) -> SqlResult<()> {
         let scope = self.scopes.last().unwrap_or(&self.root_scope);
         if scope.tables.is_empty() {
             return Err(SqlError::no_tables_used());

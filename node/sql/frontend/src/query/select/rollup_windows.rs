@@ -7,12 +7,13 @@ use std::mem::{replace, take};
 use node_sql_parser::ast::{
     Expr, ExprKind, Limit, Query, QueryBody, Select, SelectListItem, TableRef, Window,
 };
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::SqlResult;
 
 use super::{BoundQuery, SelectOptions};
 use crate::binder::Binder;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::windows::find_window_function;
+use crate::scope::Scope;
 
 fn column_name(position: usize) -> String {
     format!("rollup column {position}")
@@ -43,24 +44,45 @@ fn move_window_terms(window: &mut Window, items: &mut Vec<SelectListItem>) {
 }
 
 impl Binder<'_> {
+    /// Returns the expressions and aliases of the select list, with each `*` expanded.
+    fn expand_select_list(&mut self, select: &Select) -> SqlResult<Vec<(Expr, Option<String>)>> {
+        self.scopes.push(Scope::new());
+        select.from.as_ref().map(|from| self.bind_from_with_locking(from, &[])).transpose()?;
+        let mut expanded = Vec::new();
+        for item in &select.items {
+            match item {
+                SelectListItem::Expr(expr, alias) => expanded.push((expr.clone(), alias.clone())),
+                SelectListItem::Star(qualifier) => {
+                    let mut columns = Vec::new();
+                    self.bind_star(qualifier, &mut columns)?;
+                    for column in columns.iter().filter_map(|item| item.column_ref) {
+                        let qualifier = vec![self.scope().tables[column.0].alias.clone()];
+                        let name = self.scope().column_name(column).to_owned();
+                        expanded.push((Expr::synthetic(ExprKind::Column { qualifier, name }), None));
+                    }
+                }
+            }
+        }
+        self.scopes.pop();
+        Ok(expanded)
+    }
+
     pub(super) fn bind_rollup_with_windows(
         &mut self,
         select: &Select,
         query: Option<&Query>,
     ) -> SqlResult<BoundQuery> {
-        let mut groups = select.clone();
+        let expanded = self.expand_select_list(select)?;
+        let items = expanded.iter().cloned().map(|(expr, alias)| SelectListItem::Expr(expr, alias)).collect();
+        let mut groups = Select { items, ..select.clone() };
         let mut outer = Select {
             distinct: take(&mut groups.distinct),
             windows: take(&mut groups.windows),
             ..Select::default()
         };
         // The original items keep their positions and aliases, for GROUP BY and HAVING.
-        for (position, item) in select.items.iter().enumerate() {
-            let mut expr = item
-                .expr()
-                .cloned()
-                .ok_or_else(|| SqlError::unsupported("SELECT * with ROLLUP and window functions"))?;
-            let name = item.alias().or_else(|| expr.column_name()).unwrap_or_else(|| self.source_text(&expr));
+        for (position, (mut expr, alias)) in expanded.into_iter().enumerate() {
+            let name = alias.or_else(|| expr.column_name()).unwrap_or_else(|| self.source_text(&expr));
             if find_window_function(&expr).is_some() {
                 groups.items[position] = SelectListItem::Expr(Expr::synthetic(ExprKind::Null), None);
                 move_operands(&mut expr, &mut groups.items);
