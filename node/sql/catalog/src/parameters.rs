@@ -143,6 +143,11 @@ impl ParameterConverter {
                     types.push((at, Some(ParameterType::Int), ParameterType::Int));
                     continue;
                 }
+                (ParameterContext::Derived(ParameterType::Bit), Value::Text(text))
+                    if matches!(text.parse(), Ok(..0_i64)) =>
+                {
+                    (ParameterType::Unsigned, Some(ParameterType::Unsigned))
+                }
                 (ParameterContext::Derived(ParameterType::Bit | ParameterType::Year), value) => {
                     if actual == Some(ParameterType::Text) {
                         let is_unsigned = value.text().trim().parse::<u64>().is_ok();

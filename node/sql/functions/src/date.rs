@@ -164,6 +164,11 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         args.text(0)?;
         time_value(ctx, read_time(args, 0, ctx).unwrap_or_default(), precision_arg(args, 1))
     }),
+    // Converts an item of CASE or IN to a TIME. As in MySQL, an invalid string becomes -1 microsecond.
+    ("listed_time", |args, ctx| {
+        args.text(0)?;
+        time_value(ctx, read_time(args, 0, ctx).unwrap_or(-1), 6)
+    }),
     ("to_datetime", |args, ctx| {
         let (at, digits) = (read_datetime_per_sql_mode(args, ctx)?, precision_arg(args, 1));
         // Rounding up to the next second is date arithmetic, which needs a complete date.

@@ -31,7 +31,8 @@ pub(super) fn convert_base(text: &str, from: i64, to: i64, ctx: &SessionContext)
     let magnitude = digits
         .chars()
         .map_while(|c| c.to_digit(base))
-        .fold(0u64, |n, d| n.saturating_mul(u64::from(base)).saturating_add(u64::from(d)));
+        .try_fold(0u64, |n, d| n.checked_mul(u64::from(base))?.checked_add(u64::from(d)))
+        .unwrap_or(if negative && from > 0 { 0 } else { u64::MAX });
     let magnitude = if from < 0 { magnitude.min(i64::MAX as u64 + u64::from(negative)) } else { magnitude };
     let value = if negative { (magnitude as i64).wrapping_neg() as u64 } else { magnitude };
     let signed = to < 0 && (value as i64) < 0;

@@ -29,6 +29,7 @@ impl TypedExpr {
             | TypedExprKind::SelectedOperand(sql)
             | TypedExprKind::StringWithNumber(sql, _)
             | TypedExprKind::TimeWithString { time: sql, .. }
+            | TypedExprKind::WidenedDate { value: sql, .. }
             | TypedExprKind::NumberWithInteger { number: sql, .. }
             | TypedExprKind::TemporalString { text: sql, .. }
             | TypedExprKind::Computed(sql) => sql.clone(),
@@ -149,6 +150,14 @@ impl TypedExpr {
         self.as_number_with("my_num")
     }
 
+    /// Converts a string or time to a number where MySQL reads it as a double.
+    pub(super) fn as_fractional_number(&self) -> Self {
+        match self.node {
+            TypedExprKind::WidenedDate { .. } => Self::new(self.as_real(), ColumnType::DOUBLE),
+            _ => self.as_number(),
+        }
+    }
+
     /// Converts the value to a number for comparison with an integer. A long string of digits, such as an ID,
     /// keeps the precision that a double would lose.
     pub(crate) fn as_exact_number(&self) -> Self {
@@ -177,11 +186,18 @@ impl TypedExpr {
                     // As in `NOW() - ?`, the value may be a number rather than a date.
                     TypedExprKind::CastParameter { bound, .. } if digits == 0 => sql!("to_bits({})", bound),
                     TypedExprKind::CastParameter { bound, .. } => bound.clone(),
+                    TypedExprKind::WidenedDate { fractional, .. } if digits > 0 => fractional.clone(),
                     _ => sql!("temporal_number({})", self.sql()),
                 };
                 let length = u32::from(precision_and_scale(&self.ty).0);
                 if digits == 0 {
-                    return Self { length: Some(length), ..Self::new(number, ColumnType::BIGINT) };
+                    let node = match &self.node {
+                        TypedExprKind::WidenedDate { fractional, .. } => {
+                            TypedExprKind::WidenedDate { value: number, fractional: fractional.clone() }
+                        }
+                        _ => TypedExprKind::Computed(number),
+                    };
+                    return Self { length: Some(length), ..Self::from_node(node, ColumnType::BIGINT) };
                 }
                 Self::new(sql!("dec_cast({},65,{})", number, digits), decimal(length, digits))
             }
@@ -231,6 +247,9 @@ impl TypedExpr {
 
     /// Returns the SQL of the value as a SQLite REAL.
     pub(crate) fn as_real(&self) -> Sql {
+        if let TypedExprKind::WidenedDate { fractional, .. } = &self.node {
+            return sql!("CAST({} AS REAL)", fractional);
+        }
         let number = self.as_number();
         match type_class(&number.ty) {
             TypeClass::Double => number.sql(),

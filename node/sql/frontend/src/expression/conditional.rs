@@ -69,6 +69,7 @@ impl ConditionalExpr {
                 type_class(ty) == TypeClass::Text && values.iter().any(TypedExpr::has_temporal_value)
                     || type_class(ty) == TypeClass::DateTime
                         && values.iter().any(|value| type_class(&value.ty) == TypeClass::Time)
+                    || type_class(ty) == TypeClass::Time && values.iter().any(TypedExpr::is_parameter)
                     || has_cast_parameter(&values)
             }
             BranchSelector::NullIf(_) => {

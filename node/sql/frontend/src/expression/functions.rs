@@ -239,14 +239,16 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
         }
         ArgType::Integer if type_class(&value.ty) == TypeClass::Double => value.sql(),
         ArgType::Integer => value.as_string(),
-        ArgType::Real if is_text || value.numeric_value_differs_from_text() => value.as_number().sql(),
+        ArgType::Real if is_text || value.numeric_value_differs_from_text() => {
+            value.as_fractional_number().sql()
+        }
         ArgType::Real => value.unrounded().sql(),
         ArgType::Date if matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double) => {
             value.as_date()
         }
         ArgType::Date if value.has_temporal_value() => value.mark_date_source(value.as_datetime()),
         ArgType::Date => value.mark_date_source(value.as_string()),
-        ArgType::Time => value.as_time(),
+        ArgType::Time => value.unrounded().as_time(),
         ArgType::Document if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
         ArgType::Document => value.as_string(),
         ArgType::JsonValue => as_json_argument(value, written),
@@ -341,11 +343,11 @@ impl Binder<'_> {
         if signature.requires_json_arg {
             json::require_document(call, &args[0])?;
         }
-        let returns_string =
-            matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText);
+        let reads_string = matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText)
+            || matches!(&*call.name, "char_length" | "character_length");
         for (at, arg) in args.iter_mut().enumerate() {
             let arg_type = signature.arg_types(at);
-            if arg_type == ArgType::Bytes || returns_string && arg_type == ArgType::Text {
+            if arg_type == ArgType::Bytes || reads_string && arg_type == ArgType::Text {
                 *arg = arg.bit_as_bytes();
             }
         }

@@ -72,7 +72,7 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
             }
             // Only the first two arguments can supply a type, so `LEAST(?, ?, n)` compares strings.
             "greatest" | "least" => {
-                let later = call.args.iter().skip(2).filter(|arg| matches!(arg.kind, ExprKind::Param(_)));
+                let later = call.args.iter().skip(2).filter(|arg| has_type_of_parameters(arg));
                 (call.args.iter().take(2).chain(later).collect(), ParameterType::Text)
             }
             "coalesce" | "ifnull" | "nullif" => (call.args.iter().collect(), ParameterType::Text),
@@ -81,6 +81,19 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
         },
         _ => return None,
     })
+}
+
+/// Returns whether an expression takes its type only from parameters.
+fn has_type_of_parameters(expr: &Expr) -> bool {
+    let mut pending = vec![expr];
+    while let Some(next) = pending.pop() {
+        match type_sources(next) {
+            Some((operands, _)) => pending.extend(operands),
+            None if matches!(next.kind, ExprKind::Param(_)) => {}
+            None => return false,
+        }
+    }
+    true
 }
 
 /// Returns the operands that take the type of the first typed one among them, and their type if none has one.
@@ -196,13 +209,21 @@ impl Binder<'_> {
 
         if let Some((operands, default)) = type_sources(expr) {
             self.share_type(&operands, default)?;
-            self.keep_type_of_null_if_value(expr);
+            // NULLIF returns a date or time as a string, in the form in which it was bound.
+            if let ExprKind::Function(call) = &expr.kind
+                && call.name == "nullif"
+            {
+                self.keep_bound_types(call.args.first(), &[ParameterType::DateTime, ParameterType::Time]);
+            }
             return Ok(());
         }
         match &expr.kind {
             ExprKind::Binary(BinaryOp::ShiftLeft | BinaryOp::ShiftRight, left, right) => {
                 self.expect_type(left, ParameterType::Bytes);
                 self.expect_type(right, ParameterType::Int);
+            }
+            ExprKind::Binary(BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor, ..) => {
+                self.keep_bound_types(peers, &[ParameterType::Double])
             }
             ExprKind::BitNot(inner) => self.expect_type(inner, ParameterType::Bytes),
             ExprKind::Cast(inner, ty) => {
@@ -245,15 +266,20 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// NULLIF returns a date or time as a string, in the form in which it was bound.
-    fn keep_type_of_null_if_value(&mut self, expr: &Expr) {
-        if let ExprKind::Function(call) = &expr.kind
-            && call.name == "nullif"
-            && let Some(ExprKind::Param(number)) = call.args.first().map(|first| &first.kind)
-            && let Some(context) = self.parameters.contexts.get_mut(*number)
-            && let ParameterContext::Derived(ty @ (ParameterType::DateTime | ParameterType::Time)) = *context
-        {
-            *context = ParameterContext::TypedByValue(ty);
+    /// Lets the parameters among `operands` keep the types of their values, instead of widening them to one of `types`.
+    pub(super) fn keep_bound_types<'e>(
+        &mut self,
+        operands: impl IntoIterator<Item = &'e Expr>,
+        types: &[ParameterType],
+    ) {
+        for operand in operands {
+            if let ExprKind::Param(number) = operand.kind
+                && let Some(context) = self.parameters.contexts.get_mut(number)
+                && let ParameterContext::Derived(ty) = *context
+                && types.contains(&ty)
+            {
+                *context = ParameterContext::TypedByValue(ty);
+            }
         }
     }
 
@@ -281,12 +307,6 @@ impl Binder<'_> {
                 self.parameters.bound_operands.push((std::ptr::from_ref(source), value));
                 ty
             }
-        };
-        let is_arithmetic = default == ParameterType::Double;
-        let ty = if is_arithmetic && matches!(ty, ParameterType::Bit | ParameterType::Year) {
-            ParameterType::Unsigned
-        } else {
-            ty
         };
 
         untyped.into_iter().for_each(|operand| self.expect_type(operand, ty));

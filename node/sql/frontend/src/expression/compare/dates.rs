@@ -200,7 +200,7 @@ impl Binder<'_> {
                         let text = TypedExpr::literal(Value::Text(parsed.format(0)), ColumnType::varchar(19));
                         self.compare_date_with_string(left, &text)
                     }
-                    None => Ok(self.compare_numbers(&left.as_number(), &right.as_number())),
+                    None => Ok(self.compare_numbers(&left.as_fractional_number(), &right.as_number())),
                 }
             }
         }

@@ -27,6 +27,19 @@ fn has_variable_items(items: &[TypedExpr]) -> bool {
     items.len() > 1 && items.iter().any(|item| !item.constant && !item.is_parameter())
 }
 
+/// If the IN list of a TIME is not constant, its strings are read as times.
+fn read_strings_as_times(operands: &mut [TypedExpr]) {
+    if let [value, items @ ..] = operands
+        && type_class(&value.ty) == TypeClass::Time
+        && has_variable_items(items)
+        && !items.iter().any(is_date)
+    {
+        for text in items.iter_mut().filter(|item| is_character_string(item)) {
+            *text = TypedExpr::new(sql!("listed_time({})", text.sql()), ColumnType::Time(6));
+        }
+    }
+}
+
 /// If an IN list is not constant, its integers are compared by bit pattern, regardless of signedness.
 fn is_compared_by_bits(left: &TypedExpr, item: &TypedExpr) -> bool {
     [left, item].iter().all(|side| type_class(&side.ty) == TypeClass::Int)
@@ -108,6 +121,7 @@ impl Binder<'_> {
             return Ok(TypedExpr::null(ColumnType::BIGINT));
         }
         if several {
+            read_strings_as_times(&mut all);
             self.unify_temporal_operands(&mut all);
             all = all.iter().map(|item| invalid_date_as_zero(item, &all[0], self.zero_dates())).collect();
         }

@@ -1,5 +1,6 @@
 //! Binding of LIKE and BETWEEN.
 
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -49,6 +50,9 @@ impl Binder<'_> {
         let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
         let is_date_column = is_date(&all[0]) && all[0].is_table_column();
         if texts && numbers && !(is_date_column && all[1..].iter().all(is_date_bound)) {
+            if !is_date_column {
+                self.keep_bound_types([value, low, high], &[ParameterType::DateTime]);
+            }
             // A bound that is a date still gets as many digits as the column has.
             let ty = if all[0].ty == ColumnType::Date { ColumnType::Date } else { ColumnType::DateTime(6) };
             let is_converted = |bound: &&mut TypedExpr| {
@@ -67,7 +71,10 @@ impl Binder<'_> {
                     .as_ref()
                     .filter(|_| is_text(value) && !value.is_column())
                     .map(|column| as_numeric_operand(value, column));
-                *value = TypedExpr { constant: value.constant, ..exact.unwrap_or_else(|| value.as_number()) };
+                *value = TypedExpr {
+                    constant: value.constant,
+                    ..exact.unwrap_or_else(|| value.as_fractional_number())
+                };
             }
         } else if type_class(&all[0].ty).is_temporal() {
             self.require_common_collation(&all, "between", true)?;

@@ -159,7 +159,7 @@ impl Binder<'_> {
             let when = match is_text(operand) && type_class(&when.ty).is_temporal() {
                 true => self.as_connection_string(when),
                 false if is_text(when) && type_class(&operand.ty) == TypeClass::Time => {
-                    TypedExpr::new(sql!("time_or_zero({},6)", when.as_time()), ColumnType::Time(6))
+                    TypedExpr::new(sql!("listed_time({})", when.as_time()), ColumnType::Time(6))
                 }
                 false => invalid_date_as_zero(when, operand, self.zero_dates()),
             };
@@ -243,6 +243,16 @@ impl Binder<'_> {
                 TypedExprKind::Conditional(Arc::new(ConditionalExpr::new(selector, args.clone(), &ty, forms)))
             }
             1 => TypedExprKind::Computed(forms.remove(0)),
+            _ if type_class(&ty) == TypeClass::DateTime
+                && args.iter().any(|arg| arg.ty == ColumnType::Date) =>
+            {
+                let own = args
+                    .iter()
+                    .zip(&forms)
+                    .map(|(arg, form)| if is_date(arg) { arg.sql() } else { form.clone() });
+                let fractional = sql!("temporal_number(coalesce({}))", Sql::join(own, ","));
+                TypedExprKind::WidenedDate { value: sql!("coalesce({})", Sql::join(forms, ",")), fractional }
+            }
             _ => TypedExprKind::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
         };
         let mut result = selected_from(&args, node, ty);

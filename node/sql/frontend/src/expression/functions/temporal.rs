@@ -155,6 +155,18 @@ fn time_argument(value: &TypedExpr) -> Sql {
     }
 }
 
+/// Returns whether ADDTIME and SUBTIME use the time part of this second argument if it includes a date.
+/// Otherwise they return NULL.
+fn yields_time_part(addend: &Expr) -> bool {
+    match &addend.kind {
+        ExprKind::Cast(..) | ExprKind::Temporal(..) => true,
+        ExprKind::Function(call) => {
+            matches!(&*call.name, "timestamp" | "coalesce" | "ifnull" | "greatest" | "least")
+        }
+        _ => false,
+    }
+}
+
 /// Returns the fractional seconds precision of a time that is built from a number of seconds.
 fn seconds_fraction_digits(seconds: &TypedExpr) -> u8 {
     match type_class(&seconds.ty) {
@@ -220,7 +232,7 @@ impl Binder<'_> {
         let value = match is_date_unit(unit) {
             true if is_fractional(&args[0]) => args[0].as_date(),
             true => datetime_argument(&args[0]),
-            false => args[0].as_time(),
+            false => args[0].unrounded().as_time(),
         };
         let length = match unit {
             "QUARTER" => 2,
@@ -267,15 +279,9 @@ impl Binder<'_> {
         let args = if is_text { args.iter().map(TypedExpr::unrounded).collect() } else { args };
         // A string result shows fractional seconds only if they are not zero.
         let digits = if is_text { Sql::null() } else { Sql::from(precision) };
-        // If the second argument of ADDTIME or SUBTIME includes a date, the result is NULL. The exception is
-        // a literal, CAST, TIMESTAMP(), COALESCE or IFNULL, whose time part is used.
-        let uses_time_part = match &call.args[1].kind {
-            ExprKind::Cast(..) => true,
-            ExprKind::Function(call) => matches!(&*call.name, "timestamp" | "coalesce" | "ifnull"),
-            _ => args[1].is_literal(),
-        };
+
         let addend = match type_class(&args[1].ty) {
-            TypeClass::Date | TypeClass::DateTime if uses_time_part => {
+            TypeClass::Date | TypeClass::DateTime if yields_time_part(&call.args[1]) => {
                 sql!("to_time({},6)", args[1].as_time())
             }
             _ => args[1].as_time(),
