@@ -189,7 +189,17 @@ impl ParameterConverter {
                     ParameterContext::Assigned(ParameterType::Int | ParameterType::Unsigned),
                     Value::Int(_) | Value::UInt(_),
                 ) => continue,
-                (ParameterContext::Assigned(column), _) => {
+                (ParameterContext::Assigned(column), value) => {
+                    let parsed = match value {
+                        Value::Text(text)
+                            if actual == Some(ParameterType::Text)
+                                && matches!(column, ParameterType::Int | ParameterType::Unsigned) =>
+                        {
+                            parse_number(text, column)
+                        }
+                        _ => None,
+                    };
+                    let actual = parsed.map(|(_, ty)| ty).or(actual);
                     is_reprepared |= actual.is_some_and(|actual| !column.accepts(actual));
                     continue;
                 }

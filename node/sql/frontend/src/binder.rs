@@ -143,6 +143,8 @@ pub(crate) struct BindMode {
     /// The access mode for the tables of the current FROM clause.
     pub(crate) access: TableAccess,
     pub(crate) in_aggregate: bool,
+    /// Whether the next CASE is the CASE statement of a stored program, which compares like `=`.
+    pub(crate) is_case_statement: bool,
     /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
     pub(crate) rollup: Option<RollupLevel>,
     pub(crate) duplicate: Option<OnDuplicateKeyContext>,
@@ -202,6 +204,7 @@ impl<'a> Binder<'a> {
                 local_check: false,
                 access: TableAccess::Snapshot,
                 in_aggregate: false,
+                is_case_statement: false,
                 rollup: None,
                 duplicate: None,
                 target_tables: Vec::new(),

@@ -309,7 +309,7 @@ impl Binder<'_> {
             quote_text(name),
             value.unrounded().sql(),
             decimal,
-            value.ty.collation().map_or(0, |collation| usize::from(collation.info().id)),
+            value.ty.text_collation().map_or(0, |collation| usize::from(collation.info().id)),
             self.record_variable_use(name)
         );
         Ok(TypedExpr { digits: value.digits, ..TypedExpr::new(sql, value.ty) })
@@ -333,7 +333,13 @@ impl Binder<'_> {
                 collation: assigned.collation.unwrap_or(self.input.collation),
             },
         });
-        TypedExpr::new(sql, ty).with_coercibility(Coercibility::Implicit)
+        // A variable that has never held a string cannot conflict with a column's collation.
+        let is_unset = value.is_none_or(Value::is_null) && assigned.collation.is_none();
+        TypedExpr::new(sql, ty).with_coercibility(if is_unset {
+            Coercibility::Coercible
+        } else {
+            Coercibility::Implicit
+        })
     }
 
     fn bind_system_variable(&mut self, scope: Option<VariableScope>, name: &str) -> SqlResult<TypedExpr> {

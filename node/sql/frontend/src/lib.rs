@@ -117,8 +117,9 @@ fn parse_and_bind_program_statement(
     binder.input.assigned_type = match piece.target {
         Some(FragmentTarget::Variable(slot)) => Some(program.variables[slot].ty.clone()),
         Some(FragmentTarget::Result) => program.returns.clone(),
-        None => None,
+        Some(FragmentTarget::CaseStatement) | None => None,
     };
+    binder.mode.is_case_statement = matches!(piece.target, Some(FragmentTarget::CaseStatement));
     binder.input.collation = program.collation.unwrap_or(binder.input.collation);
     binder.mode.database = Some(program.database.clone());
     binder.mode.definer.clone_from(&program.definer);

@@ -15,7 +15,7 @@ use super::sqlite_binding::{Args, FunctionResult, NullOrError};
 
 /// The spatial functions, under the names that MySQL uses in error messages.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("point(text, text) point?", |args, _| {
+    function("point(real, real) point?", |args, _| {
         shape_result(0, Shape::Point((args.double(0)?, args.double(1)?).into()))
     }),
     function("linestring(text, …) linestring?", construct_geometry),

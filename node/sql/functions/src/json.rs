@@ -103,10 +103,9 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 /// Internal JSON functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("json_weight", |args, _| Ok(Value::Bytes(json_sort_key(&document(args, 0)?)))),
-    // The truth value of a document: true unless it is false or zero.
+    // The truth value of a document: MySQL compares it with the JSON number 0, so even `false` is true.
     ("json_holds", |args, _| {
         Ok(match document(args, 0)? {
-            Json::Bool(truth) => truth.into(),
             Json::Numeric(number) => (number.as_f64() != 0.0).into(),
             _ => true.into(),
         })

@@ -394,6 +394,11 @@ impl ColumnType {
     pub fn can_exceed_i64(&self) -> bool {
         matches!(self, Self::Int { kind: IntKind::Big, unsigned: true, .. } | Self::Bit(64))
     }
+    /// Returns the collation of a string, or of the text of a JSON value.
+    pub fn text_collation(&self) -> Option<Collation> {
+        if *self == Self::Json { Collation::by_name("utf8mb4_bin") } else { self.collation() }
+    }
+
     /// Returns the SQLite collation for columns of this type.
     pub fn sqlite_collation(&self) -> &'static str {
         match self {

@@ -30,6 +30,7 @@ pub struct LocalVariable {
 pub enum FragmentTarget {
     Variable(usize),
     Result,
+    CaseStatement,
 }
 
 /// A SQL statement or expression inside a stored program.

@@ -13,7 +13,7 @@ pub struct UserVariableType {
 
 impl From<&ColumnType> for UserVariableType {
     fn from(ty: &ColumnType) -> Self {
-        Self { is_decimal: matches!(ty, ColumnType::Decimal { .. }), collation: ty.collation() }
+        Self { is_decimal: matches!(ty, ColumnType::Decimal { .. }), collation: ty.text_collation() }
     }
 }
 

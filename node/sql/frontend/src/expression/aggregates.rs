@@ -77,6 +77,7 @@ fn as_read_from_temp_table(value: TypedExpr, over: bool) -> TypedExpr {
             let as_text = value.has_own_numeric_value() && type_class(&value.ty) == TypeClass::Text;
             if as_text { sql!("my_text({})", sql) } else { sql }
         }
+        TypedExprKind::SelectedJson { .. } | TypedExprKind::WidenedDate { .. } => sql,
         _ if digits == value.digits => return value,
         _ => sql,
     };
@@ -264,6 +265,10 @@ impl Binder<'_> {
             // ANY_VALUE is not a real aggregate: without GROUP BY it returns each row's value.
             "any_value" => match first.ty {
                 ColumnType::Bit(_) => TypedExpr::new(first.sql(), ColumnType::BIGINT_UNSIGNED),
+                ColumnType::Enum { .. } | ColumnType::Set { .. } => {
+                    TypedExpr::new(first.as_string(), returned_argument_type(&first.ty))
+                        .with_coercibility(first.coercibility)
+                }
                 _ => first.clone(),
             },
             "min" | "max" => self.bind_min_max(call, first, over)?,
@@ -344,6 +349,9 @@ impl Binder<'_> {
 
     fn count_argument_sql(&self, call: &FunctionCall, args: &[TypedExpr]) -> Sql {
         if let [only] = args {
+            if call.distinct && only.ty == ColumnType::Json {
+                return only.json_sort_key();
+            }
             let suffix = if call.distinct { collate_suffix(only) } else { Sql::default() };
             return sql!("{}{}", only.sql(), suffix);
         }

@@ -31,7 +31,10 @@ impl TypedExpr {
         if is_integer && let Some(rounded) = self.rounded_to_seconds() {
             return Self { nullable: self.nullable, ..rounded.cast(ty) };
         }
-        if numeric && !is_integer && self.ty == ColumnType::Json {
+        if is_integer && self.ty == ColumnType::Json && self.as_conditional().is_some() {
+            return self.json_as_text().cast(ty);
+        }
+        if numeric && !is_integer && self.converts_as_json() {
             return Self::new(sql!("json_scalar({})", self.sql()), decimal(65, 30)).cast(ty);
         }
         if *ty == ColumnType::Year && type_class(&self.ty).is_temporal() {
@@ -211,9 +214,13 @@ impl Binder<'_> {
         if collation == Collation::binary() {
             // Unlike a hexadecimal literal, the result cannot be used as a number.
             let ty = ColumnType::VarBinary(bytes.len() as u32);
-            return Ok(
-                TypedExpr::new(TypedExpr::literal(Value::Bytes(bytes), ty.clone()).sql(), ty).not_null()
-            );
+            let is_text = str::from_utf8(&bytes).is_ok();
+            let mut value =
+                TypedExpr::new(TypedExpr::literal(Value::Bytes(bytes), ty.clone()).sql(), ty).not_null();
+            if is_text {
+                value.coercibility = Coercibility::Coercible;
+            }
+            return Ok(value);
         }
         let text = match Charset::by_name(collation.info().charset) {
             Some(charset) => charset.decode(&bytes).into_owned(),

@@ -7,6 +7,7 @@ use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::charset::Charset;
 use node_sql_types::numeric_order::parse_leading_double;
+use node_sql_types::types::LobKind;
 use node_sql_types::types::{ColumnType, INVALID_ENUM_MARKER, Value};
 
 use super::conditional::ConditionalExpr;
@@ -27,6 +28,7 @@ impl TypedExpr {
             | TypedExprKind::CastParameter { cast: sql, .. }
             | TypedExprKind::Subquery { sql, .. }
             | TypedExprKind::SelectedOperand(sql)
+            | TypedExprKind::SelectedJson { text: sql, .. }
             | TypedExprKind::StringWithNumber(sql, _)
             | TypedExprKind::TimeWithString { time: sql, .. }
             | TypedExprKind::WidenedDate { value: sql, .. }
@@ -126,6 +128,16 @@ impl TypedExpr {
         Self { nullable: self.nullable, ..Self::new(sql, ColumnType::VarBinary(bits.into())) }
     }
 
+    /// Converts a JSON value to its text, for an operation that does not compare JSON values. As a number, it still has
+    /// its JSON value. Other values are unchanged.
+    pub(super) fn json_as_text(&self) -> Self {
+        let (ColumnType::Json, Some(collation)) = (&self.ty, self.ty.text_collation()) else {
+            return self.clone();
+        };
+        let node = TypedExprKind::StringWithNumber(self.sql(), Box::new(self.as_number()));
+        Self { node, ty: ColumnType::Text { kind: LobKind::Long, collation }, ..self.clone() }
+    }
+
     /// Returns whether the expression has a numeric value of its own, which numeric contexts use instead of
     /// parsing its string form.
     pub(crate) fn has_own_numeric_value(&self) -> bool {
@@ -169,6 +181,12 @@ impl TypedExpr {
         match &self.node {
             TypedExprKind::Conditional(choice) if choice.has_numeric_value() => {
                 return choice.as_number(&self.ty);
+            }
+            TypedExprKind::Conditional(choice) if self.ty == ColumnType::Json => {
+                return Self::new(
+                    choice.convert_branches(|branch| branch.as_number_with(sql_function).sql()),
+                    ColumnType::DOUBLE,
+                );
             }
             TypedExprKind::StringWithNumber(_, number) => return (**number).clone(),
             TypedExprKind::TemporalString { text, .. } => {
@@ -218,10 +236,16 @@ impl TypedExpr {
             ColumnType::Set { labels, .. } => {
                 Self::new(sql!("set_number({},{})", sql, quote_text(&labels.join(","))), ColumnType::BIGINT)
             }
-            ColumnType::Json => Self::new(sql!("{}(json_scalar({}))", sql_function, sql), ColumnType::DOUBLE),
+            ColumnType::Json if self.converts_as_json() => {
+                Self::new(sql!("{}(json_scalar({}))", sql_function, sql), ColumnType::DOUBLE)
+            }
             ty => {
-                let quiet =
-                    matches!(self.node, TypedExprKind::SelectedOperand(_) | TypedExprKind::Subquery { .. });
+                let quiet = matches!(
+                    self.node,
+                    TypedExprKind::SelectedJson { .. }
+                        | TypedExprKind::SelectedOperand(_)
+                        | TypedExprKind::Subquery { .. }
+                );
                 let ignored_suffix =
                     if quiet { ",'all'" } else { numeric_suffix_tolerance(ty, self.is_table_column()) };
                 let number = sql!("{}({}{})", sql_function, sql, ignored_suffix);
@@ -264,7 +288,7 @@ impl TypedExpr {
         if let TypedExprKind::NumberWithInteger { integer, .. } = &self.node {
             return integer.clone();
         }
-        if self.ty == ColumnType::Json {
+        if self.converts_as_json() {
             return sql!("to_bits(json_integer({}))", self.sql());
         }
         if let Some(rounded) = self.rounded_to_seconds() {
@@ -351,7 +375,7 @@ impl TypedExpr {
     pub(crate) fn mark_date_source(&self, sql: Sql) -> Sql {
         match self.ty {
             ColumnType::Date | ColumnType::DateTime(_) if self.is_column() => sql!("CAST({} AS BLOB)", sql),
-            ColumnType::Json => sql!("my_json_unquote({})", sql),
+            ColumnType::Json if self.converts_as_json() => sql!("my_json_unquote({})", sql),
             _ if type_class(&self.ty) == TypeClass::Blob => sql!("CAST({} AS TEXT)", sql),
             _ => sql,
         }
@@ -416,6 +440,7 @@ impl TypedExpr {
                 }
             }
             (TypeClass::Decimal | TypeClass::Int, TypeClass::Double) => sql!("CAST({} AS REAL)", self.sql()),
+            (_, TypeClass::Text) if self.ty.is_zerofill() => self.as_string(),
             (TypeClass::Decimal, TypeClass::Text) => self.sql_with_branch_scale(),
             (TypeClass::Int, TypeClass::Text) => sql!("CAST({} AS TEXT)", self.sql()),
             (TypeClass::Double, TypeClass::Text) => sql!("my_text({})", self.as_string()),

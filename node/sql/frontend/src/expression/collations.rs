@@ -24,16 +24,20 @@ struct DerivedCollation {
 
 impl DerivedCollation {
     fn from_expr(text: &TypedExpr) -> Option<Self> {
-        if text.ty == ColumnType::Json {
-            let collation = Collation::by_name("utf8mb4_bin")?;
-            return Some(Self { collation, coercibility: Coercibility::Implicit, ascii: false });
-        }
-        let collation = text.collation()?;
+        let collation = text.ty.text_collation()?;
         let ascii = match text.string_literal() {
             Some(literal) => literal.is_ascii(),
             None => collation.info().charset == "ascii",
         };
-        Some(Self { collation, coercibility: text.coercibility, ascii })
+        Some(Self {
+            collation,
+            coercibility: if text.ty == ColumnType::Json {
+                Coercibility::Implicit
+            } else {
+                text.coercibility
+            },
+            ascii,
+        })
     }
     /// Returns whether MySQL implicitly converts a string from the character set of `other` to this one.
     fn can_convert_from(self, other: Self) -> bool {
@@ -102,8 +106,9 @@ pub(crate) fn illegal_mix_error(operands: &[impl Borrow<TypedExpr>], operation: 
 impl TypedExpr {
     /// Sets the coercibility that results from combining the operands.
     pub(crate) fn with_combined_coercibility(self, operands: &[impl Borrow<Self>]) -> Self {
-        let texts = operands.iter().map(Borrow::<Self>::borrow).filter(|b| b.collation().is_some());
-        let derived = texts
+        let derived = operands
+            .iter()
+            .map(Borrow::<Self>::borrow)
             .filter_map(DerivedCollation::from_expr)
             .reduce(|one, other| one.combine(other).unwrap_or(one));
         self.with_coercibility(derived.map_or(Coercibility::Coercible, |derived| derived.coercibility))
@@ -127,9 +132,7 @@ impl Binder<'_> {
         operation: &str,
         compares: bool,
     ) -> SqlResult<Collation> {
-        let texts: Vec<&TypedExpr> = operands.iter().map(Borrow::borrow).collect();
-        // JSON values are not compared by collation.
-        let texts = texts.into_iter().filter(|text| text.ty != ColumnType::Json);
+        let texts = operands.iter().map(Borrow::<TypedExpr>::borrow);
         let texts: Vec<(&TypedExpr, DerivedCollation)> =
             texts.filter_map(|text| Some((text, DerivedCollation::from_expr(text)?))).collect();
         let mut all = texts.iter().map(|(_, derived)| *derived);

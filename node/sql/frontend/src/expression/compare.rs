@@ -8,6 +8,7 @@ mod rows;
 mod years;
 
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_parser::functions::is_boolean_expr;
 use node_sql_parser::print::operator_symbol;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -94,7 +95,7 @@ impl Binder<'_> {
     /// Converts `value` to the type that MySQL gives it when it is compared with `other`. Returns `None` if
     /// no conversion is needed.
     fn convert_for_comparison_with(&self, value: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
-        if let Some(text) = hex_literal_as_string(value, other) {
+        if let Some(text) = binary_literal_as_string(value, other) {
             return Some(text);
         }
         if value.is_derived_from_null() {
@@ -137,12 +138,11 @@ impl Binder<'_> {
             (ExprKind::Row(items), _) => return Err(SqlError::operand_columns(items.len())),
             _ => {}
         }
-        let (mut one, mut other) = (self.bind_expr(left)?, self.bind_expr(right)?);
-        if let Some(document) = bool_as_json(right, &one) {
-            other = document;
-        } else if let Some(document) = bool_as_json(left, &other) {
-            one = document;
-        }
+        let mut operands = [self.bind_expr(left)?, self.bind_expr(right)?];
+        booleans_as_json(&mut operands, [left, right]);
+        let [mut one, mut other] = operands;
+        one.inherit_collation(&other);
+        other.inherit_collation(&one);
         if matches!(self.scope().clause, "where clause" | "on clause") {
             one = one.into_search_value(&other);
             other = other.into_search_value(&one);
@@ -204,6 +204,20 @@ impl Binder<'_> {
         value.is_null_literal() && !self.scopes.iter().any(|scope| scope.has_aggregates)
     }
 
+    /// In a condition, MySQL caches the constant strings of IN and BETWEEN, which then lose their own numeric values.
+    fn cache_constant_strings(&self, operands: &mut [TypedExpr]) {
+        if !matches!(self.scope().clause, "where clause" | "on clause")
+            || operands.iter().all(|operand| operand.constant)
+        {
+            return;
+        }
+        for operand in operands.iter_mut().filter(|operand| {
+            operand.constant && type_class(&operand.ty) == TypeClass::Text && operand.has_own_numeric_value()
+        }) {
+            operand.node = TypedExprKind::Computed(operand.sql());
+        }
+    }
+
     /// Chooses one collation for comparing the first operand with all the others (IN, BETWEEN, CASE). The
     /// lowest coercibility wins, and one binary operand makes all of them binary. YEAR is treated as a plain
     /// integer, except in BETWEEN.
@@ -213,6 +227,13 @@ impl Binder<'_> {
         for value in all.iter_mut().filter(|value| has_several && value.has_own_temporal_value()) {
             if matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) {
                 value.node = TypedExprKind::StringWithNumber(value.sql(), Box::new(value.as_number()));
+            }
+        }
+        if let [first, others @ ..] = all {
+            for other in others {
+                if let Some(text) = binary_literal_as_string(other, first) {
+                    *other = text;
+                }
             }
         }
         if operation != "between" {
@@ -261,15 +282,26 @@ impl Binder<'_> {
 }
 
 impl TypedExpr {
+    /// Returns the SQL of a string that becomes a JSON string. If it is computed from a JSON value, it must lose SQLite's
+    /// JSON subtype.
+    pub(super) fn as_json_string(&self) -> Sql {
+        if self.is_table_column() || self.is_literal() || self.is_parameter() {
+            self.sql()
+        } else {
+            sql!("({}||'')", self.sql())
+        }
+    }
+
     /// Returns a key that sorts in MySQL's JSON order. A non-JSON value is treated as a JSON scalar.
     pub(crate) fn json_sort_key(&self) -> Sql {
-        let sql = match type_class(&self.ty) {
-            TypeClass::Decimal => sql!("CAST({} AS REAL)", self.sql()),
-            _ => self.sql(),
-        };
-        match self.ty {
-            ColumnType::Json => sql!("json_weight({})", sql),
-            _ => sql!("scalar_weight({})", sql),
+        match type_class(&self.ty) {
+            _ if self.ty == ColumnType::Json => sql!("json_weight({})", self.as_document()),
+            // These numbers can be text in SQLite, and have more digits than a double.
+            class if class == TypeClass::Decimal || self.ty.can_exceed_i64() => {
+                sql!("json_weight(CAST({} AS TEXT))", self.sql())
+            }
+            TypeClass::Text => sql!("scalar_weight({})", self.as_json_string()),
+            _ => sql!("scalar_weight({})", self.sql()),
         }
     }
 }
@@ -310,14 +342,24 @@ fn as_blob(value: &TypedExpr) -> Sql {
     }
 }
 
-/// Converts a hexadecimal literal to a string when it is compared with a UTF-8 string column.
-fn hex_literal_as_string(bytes: &TypedExpr, other_operand: &TypedExpr) -> Option<TypedExpr> {
-    let Some(Value::Bytes(bytes)) = bytes.literal_value() else { return None };
+fn is_binary_literal(value: &TypedExpr) -> bool {
+    value.is_bytes_literal()
+        || type_class(&value.ty) == TypeClass::Blob && value.coercibility == Coercibility::Coercible
+}
+
+/// Converts a hexadecimal or `_binary` literal to a string when it is compared with a UTF-8 string column.
+fn binary_literal_as_string(bytes: &TypedExpr, other_operand: &TypedExpr) -> Option<TypedExpr> {
+    if !is_binary_literal(bytes) {
+        return None;
+    }
     let collation = other_operand.collation().filter(|own| own.info().charset.starts_with("utf8"))?;
     if type_class(&other_operand.ty) != TypeClass::Text || other_operand.coercibility > Coercibility::Implicit
     {
         return None;
     }
+    let Some(Value::Bytes(bytes)) = bytes.literal_value() else {
+        return Some(TypedExpr::new(sql!("my_text({})", bytes.sql()), varchar(bytes.max_chars(), collation)));
+    };
     let text = String::from_utf8(bytes.clone()).ok()?;
     let ty = varchar(u32::try_from(text.chars().count()).unwrap_or(u32::MAX), collation);
     Some(TypedExpr::literal(Value::Text(text), ty))
@@ -337,12 +379,19 @@ fn join_as_balanced_tree(mut conditions: Vec<Sql>, separator: &'static str) -> S
     )
 }
 
-/// Converts TRUE or FALSE to a JSON boolean, instead of 1 or 0, when the other operand is JSON.
-pub(crate) fn bool_as_json(expr: &Expr, other: &TypedExpr) -> Option<TypedExpr> {
-    match expr.kind {
-        ExprKind::Bool(value) if other.ty == ColumnType::Json => {
-            Some(TypedExpr::literal(Value::Text(value.to_string()), ColumnType::Json))
-        }
-        _ => None,
+/// If one of the compared operands is JSON, converts the booleans among them to JSON booleans instead of 1 or 0.
+pub(crate) fn booleans_as_json<'e>(operands: &mut [TypedExpr], written: impl IntoIterator<Item = &'e Expr>) {
+    if !operands.iter().any(|operand| operand.ty == ColumnType::Json) {
+        return;
+    }
+    for (operand, written) in operands.iter_mut().zip(written).filter(|(_, written)| is_boolean_expr(written))
+    {
+        *operand = match written.kind {
+            ExprKind::Bool(value) => TypedExpr::literal(Value::Text(value.to_string()), ColumnType::Json),
+            _ => TypedExpr::new(
+                sql!("(CASE {} WHEN 1 THEN 'true' WHEN 0 THEN 'false' END)", operand.sql()),
+                ColumnType::Json,
+            ),
+        };
     }
 }

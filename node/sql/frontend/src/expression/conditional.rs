@@ -83,6 +83,10 @@ impl ConditionalExpr {
     pub(crate) fn sql(&self) -> &Sql {
         &self.sql
     }
+    pub(super) fn convert_branches(&self, convert: impl FnMut(&TypedExpr) -> Sql) -> Sql {
+        self.selector.build_sql(self.values.iter().map(convert))
+    }
+
     pub(crate) fn has_numeric_value(&self) -> bool {
         self.has_numeric_value
     }
@@ -94,14 +98,14 @@ impl ConditionalExpr {
     pub(crate) fn sql_keeping_branch_scale(&self) -> Option<Sql> {
         match self.selector {
             BranchSelector::Elt(_) => None,
-            _ => Some(self.selector.build_sql(self.values.iter().map(branch_as_string))),
+            _ => Some(self.convert_branches(branch_as_string)),
         }
     }
     pub(super) fn uncast_string(&self) -> Option<Sql> {
         let uncast = |value: &TypedExpr| {
             value.uncast_string().unwrap_or_else(|| sql!("my_text({})", branch_as_string(value)))
         };
-        has_cast_parameter(&self.values).then(|| self.selector.build_sql(self.values.iter().map(uncast)))
+        has_cast_parameter(&self.values).then(|| self.convert_branches(uncast))
     }
     /// Converts the selected branch to a number. `ty` is the type of the whole expression.
     pub(crate) fn as_number(&self, ty: &ColumnType) -> TypedExpr {
@@ -122,33 +126,39 @@ impl ConditionalExpr {
             TypeClass::Double => value.as_real(),
             _ => value.as_number().coerce_to(&number),
         };
-        TypedExpr::new(self.selector.build_sql(self.values.iter().map(form)), number)
+        TypedExpr::new(self.convert_branches(form), number)
     }
     /// Converts the selected branch to a 64-bit integer for bit operators.
     pub(crate) fn as_bitwise_operand(&self) -> Sql {
-        self.selector.build_sql(self.values.iter().map(TypedExpr::as_bitwise_operand))
+        self.convert_branches(TypedExpr::as_bitwise_operand)
     }
     /// Converts the selected branch for a date function.
     pub(crate) fn as_date(&self, choice: &TypedExpr) -> Sql {
         match self.selector {
-            BranchSelector::Case { .. } => {
-                self.selector.build_sql(self.values.iter().map(TypedExpr::as_date))
-            }
+            BranchSelector::Case { .. } => self.convert_branches(TypedExpr::as_date),
             _ => as_whole_seconds(choice),
         }
     }
     /// Converts the selected branch for a time function.
     pub(crate) fn as_time(&self, choice: &TypedExpr) -> Sql {
         match self.selector {
-            BranchSelector::Case { .. } => {
-                self.selector.build_sql(self.values.iter().map(TypedExpr::as_time))
-            }
+            BranchSelector::Case { .. } => self.convert_branches(TypedExpr::as_time),
             _ => as_whole_seconds(choice),
         }
     }
 }
 
 impl TypedExpr {
+    /// Returns the SQL of a JSON value as a document. A parameter is parsed only here, and not when it is displayed.
+    pub(crate) fn as_document(&self) -> Sql {
+        match &self.node {
+            TypedExprKind::Parameter(_) => sql!("json({})", self.sql()),
+            TypedExprKind::SelectedJson { document, .. } => document.clone(),
+            TypedExprKind::Conditional(choice) => choice.convert_branches(Self::as_document),
+            _ => self.sql(),
+        }
+    }
+
     /// Returns whether rounding to the displayed scale may change the value, and not only its trailing zeros.
     pub(crate) fn has_hidden_digits(&self) -> bool {
         self.has_extended_scale()

@@ -259,7 +259,7 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
 /// SQLite cannot distinguish JSON or decimals from strings, or booleans from integers.
 fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
     match type_class(&value.ty) {
-        _ if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
+        _ if value.ty == ColumnType::Json => sql!("as_json({})", value.as_document()),
         _ if matches!(value.ty, ColumnType::Geometry { .. }) => {
             sql!("as_json(my_st_asgeojson({}))", value.sql())
         }
@@ -273,6 +273,7 @@ fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
         // Times in JSON always have six fractional digits.
         TypeClass::Time => value.coerce_to(&ColumnType::Time(6)),
         TypeClass::DateTime => value.coerce_to(&ColumnType::DateTime(6)),
+        TypeClass::Text => value.as_json_string(),
         TypeClass::Blob => {
             let number = if let ColumnType::VarBinary(_) = value.ty { 15 } else { value.ty.protocol_type() };
             sql!("json_bytes({},{})", number, value.sql())

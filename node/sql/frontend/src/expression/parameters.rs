@@ -200,6 +200,12 @@ impl Binder<'_> {
         let outer = std::mem::take(&mut self.parameters.bound_operands);
         let value = self.derive_operand_types(expr).and_then(|()| self.bind_expr_kind(expr));
         self.parameters.bound_operands = outer;
+        // If the branches have a string as their common type, a bound date gets no time of day.
+        if value.as_ref().is_ok_and(|value| type_class(&value.ty) == TypeClass::Text)
+            && let Some((branches, _)) = type_sources(expr)
+        {
+            self.keep_bound_types(branches, &[ParameterType::DateTime]);
+        }
         value
     }
 
@@ -338,6 +344,21 @@ impl Binder<'_> {
         }
     }
 
+    /// Makes the parameters among the branches of IF, CASE or COALESCE documents if the other branches are.
+    pub(super) fn type_parameters_as_json(&self, branches: &mut [TypedExpr]) {
+        let is_untyped = |branch: &TypedExpr| matches!(branch.node, TypedExprKind::Parameter(number) if self.parameter_binding(number) == ParameterBinding::AsPrepared);
+        if branches
+            .iter()
+            .find(|branch| !is_untyped(branch))
+            .is_some_and(|first| first.ty == ColumnType::Json)
+        {
+            branches
+                .iter_mut()
+                .filter(|branch| is_untyped(branch))
+                .for_each(|branch| branch.ty = ColumnType::Json);
+        }
+    }
+
     /// Records that a parameter is assigned to a column of type `ty`.
     pub(crate) fn note_assigned_parameter(&mut self, number: usize, ty: &ColumnType) {
         let context = match ty {
@@ -372,6 +393,18 @@ impl Binder<'_> {
 }
 
 impl TypedExpr {
+    /// If this is a string parameter, gives it the collation of a compared value that would otherwise conflict with it,
+    /// such as the result of a stored function.
+    pub(super) fn inherit_collation(&mut self, other: &Self) {
+        if self.is_parameter()
+            && other.coercibility == self.coercibility
+            && let (ColumnType::VarChar { collation, .. }, Some(inherited)) =
+                (&mut self.ty, other.collation())
+        {
+            *collation = inherited;
+        }
+    }
+
     /// Returns whether this is a TIME that is bound where a date is expected.
     pub(super) fn is_time_without_date(&self) -> bool {
         matches!(self.node, TypedExprKind::TemporalString { .. }) && is_date(self)

@@ -47,6 +47,8 @@ pub(crate) enum TypedExprKind {
     Conditional(Arc<ConditionalExpr>),
     /// A function that returns one of its operands unchanged, such as COALESCE, MIN or GREATEST.
     SelectedOperand(Sql),
+    /// COALESCE of JSON values and parameters. In `document`, the parameters are parsed.
+    SelectedJson { text: Sql, document: Sql },
     /// A string whose numeric value is not obtained by parsing it, such as the result of DAYNAME.
     StringWithNumber(Sql, Box<TypedExpr>),
     /// A number that does not become an integer by the usual rounding of its type.
@@ -82,6 +84,7 @@ impl TypedExpr {
     pub(crate) fn from_node(node: TypedExprKind, ty: ColumnType) -> Self {
         let coercibility = match ty.collation() {
             Some(_) => Coercibility::Coercible,
+            None if ty == ColumnType::Json => Coercibility::Implicit,
             None => Coercibility::Numeric,
         };
         Self {
@@ -152,9 +155,16 @@ impl TypedExpr {
     pub(super) fn has_own_integer(&self) -> bool {
         match self.node {
             TypedExprKind::NumberWithInteger { .. } => true,
-            TypedExprKind::Conditional(_) => type_class(&self.ty) == TypeClass::Double,
-            _ => self.ty == ColumnType::Json,
+            TypedExprKind::Conditional(_) if type_class(&self.ty) == TypeClass::Double => true,
+            _ => self.converts_as_json(),
         }
+    }
+
+    /// Returns whether a JSON value is converted to a number or date by its JSON type. COALESCE parses its text
+    /// instead, so that `"2"` and `true` are 0.
+    pub(super) fn converts_as_json(&self) -> bool {
+        self.ty == ColumnType::Json
+            && !matches!(self.node, TypedExprKind::SelectedJson { .. } | TypedExprKind::Parameter(_))
     }
 
     pub(crate) fn literal_value(&self) -> Option<&Value> {

@@ -251,7 +251,7 @@ impl Parser<'_> {
     }
 
     fn parse_condition_as_query(&mut self, scope: &ProgramScope) -> SqlResult<SqlFragment> {
-        Ok(scope.sql_fragment(format!("SELECT ({}) IS TRUE", self.capture_source(Self::parse_expr)?)))
+        Ok(scope.sql_fragment(format!("SELECT IF({}, 1, 0)", self.capture_source(Self::parse_expr)?)))
     }
 
     fn parse_cursor_name(&mut self, scope: &ProgramScope) -> SqlResult<usize> {
@@ -411,11 +411,9 @@ impl Parser<'_> {
         }
         let otherwise = self.parse_if_keyword("ELSE", |p| p.parse_program_statements(&["END"], scope))?;
         self.expect_word("END CASE")?;
-        let selector = scope.sql_fragment(format!(
-            "SELECT CASE {} {} END",
-            operand.unwrap_or_default(),
-            tests.join(" ")
-        ));
+        let selector = scope
+            .sql_fragment(format!("SELECT CASE {} {} END", operand.unwrap_or_default(), tests.join(" ")))
+            .assigned_to(FragmentTarget::CaseStatement);
         Ok(ProgramStatement::Case { selector, arms, otherwise })
     }
 }

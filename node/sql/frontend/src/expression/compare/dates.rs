@@ -127,23 +127,20 @@ impl Binder<'_> {
         };
         // MySQL's join optimizer adds this conversion, and a single-table UPDATE or DELETE bypasses it.
         let is_single_table_change = !self.scope().targets.is_empty() && self.scope().tables.len() == 1;
-        let is_read_as_string = |value: &TypedExpr, written| {
-            is_text(value)
-                && match value.node {
-                    TypedExprKind::TemporalString { folded: None, .. } => !references_columns(written),
-                    TypedExprKind::Conditional(_) => is_single_table_change || !references_columns(written),
-                    _ => false,
-                }
+        let is_converted = written.into_iter().all(references_columns) && !is_single_table_change;
+        let is_read_as_string = |value: &TypedExpr| {
+            !is_converted
+                && is_text(value)
+                && matches!(
+                    value.node,
+                    TypedExprKind::TemporalString { folded: None, .. } | TypedExprKind::Conditional(_)
+                )
         };
         match (&left.ty, &right.ty) {
-            // MySQL converts a constant once, from its string form.
-            _ if is_date(&left) && is_read_as_string(&right, written[1]) => {
-                (left, right.clone().with_sql(right.sql()))
-            }
-            _ if is_date(&right) && is_read_as_string(&left, written[0]) => {
-                (left.clone().with_sql(left.sql()), right)
-            }
-            _ if !written.into_iter().all(references_columns) || is_single_table_change => (left, right),
+            // Without that conversion, MySQL parses the string form.
+            _ if is_date(&left) && is_read_as_string(&right) => (left, right.clone().with_sql(right.sql())),
+            _ if is_date(&right) && is_read_as_string(&left) => (left.clone().with_sql(left.sql()), right),
+            _ if !is_converted => (left, right),
             (ColumnType::Date, _) if is_text(&right) => {
                 let right = day(&right);
                 (left, right)

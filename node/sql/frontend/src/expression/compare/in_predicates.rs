@@ -99,8 +99,13 @@ impl Binder<'_> {
         for item in items {
             all.push(self.bind_expr(item)?);
         }
+        super::booleans_as_json(&mut all, std::iter::once(value).chain(items));
+        if let [value, items @ ..] = &mut all[..] {
+            items.iter_mut().for_each(|item| item.inherit_collation(value));
+        }
         let several = items.len() > 1;
         if several {
+            self.cache_constant_strings(&mut all);
             self.binary_operands_as_strings(&mut all);
         } else if super::dates::converts_constants(&all[0]) {
             all[1] = self.fold_string_constant(&all[1]);
@@ -149,6 +154,9 @@ impl Binder<'_> {
         left: &TypedExpr,
         items: &[TypedExpr],
     ) -> SqlResult<Vec<(Sql, Sql)>> {
+        if items.iter().any(|item| item.ty == ColumnType::Json) {
+            return Ok(items.iter().map(|item| (value.json_sort_key(), item.json_sort_key())).collect());
+        }
         let varies = has_variable_items(items);
         let mut pairs = Vec::with_capacity(items.len());
         for item in items {
@@ -168,7 +176,7 @@ impl Binder<'_> {
             let others = items.iter().map(|item| &row_elements(item)[at]);
             let mut column = Vec::new();
             for part in std::iter::once(value).chain(others) {
-                column.push(self.bind_expr(part)?);
+                column.push(self.bind_expr(part)?.json_as_text());
             }
             column =
                 column.iter().map(|item| invalid_date_as_zero(item, &column[0], self.zero_dates())).collect();

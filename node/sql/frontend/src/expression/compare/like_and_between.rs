@@ -2,10 +2,9 @@
 
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
-use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal;
-use node_sql_types::types::{ColumnType, LobKind, Value};
+use node_sql_types::types::{ColumnType, Value};
 
 use super::dates::{invalid_date_as_zero, is_date};
 use super::numbers::as_numeric_operand;
@@ -38,12 +37,11 @@ impl Binder<'_> {
             return Ok(if not { same.with_sql(other) } else { same });
         }
         let mut all = [self.bind_expr(value)?, self.bind_expr(low)?, self.bind_expr(high)?];
+        self.cache_constant_strings(&mut all);
         let numbers = all.iter().any(|value| type_class(&value.ty).is_number());
         // BETWEEN does not use the order of JSON values.
         for json in all.iter_mut().filter(|value| value.ty == ColumnType::Json) {
-            let collation = json.collation().unwrap_or(self.input.collation);
-            let text = TypedExpr::new(json.sql(), ColumnType::Text { kind: LobKind::Long, collation });
-            *json = if numbers { json.as_number() } else { text.with_coercibility(Coercibility::Implicit) };
+            *json = if numbers { json.as_number() } else { json.json_as_text() };
         }
         // If numbers are mixed with strings or dates, all operands are compared as numbers.
         let is_text = |value: &TypedExpr| matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
@@ -136,6 +134,7 @@ impl Binder<'_> {
         let value = self.bind_expr(value)?.bit_as_bytes();
         let has_bound_prefix = value.is_table_column() && self.is_bound_prefix_pattern(pattern);
         let pattern = self.bind_expr(pattern)?.bit_as_bytes();
+        let pattern = super::binary_literal_as_string(&pattern, &value).unwrap_or(pattern);
         let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
         let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?;
         let collation = if binary { "BINARY" } else { common.sqlite_name() };

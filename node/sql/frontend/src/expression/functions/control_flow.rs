@@ -14,7 +14,7 @@ use node_sql_types::types::{ColumnType, IntKind, LobKind};
 use super::temporal::string_fraction_digits;
 use super::{SpecialCaseFunction, special_case_function};
 use crate::binder::Binder;
-use crate::expression::compare::{bool_as_json, invalid_date_as_zero, is_date};
+use crate::expression::compare::{booleans_as_json, invalid_date_as_zero, is_date};
 use crate::expression::conditional::{BranchSelector, ConditionalExpr, has_cast_parameter};
 use crate::expression::type_rules::{
     TypeClass, fsp, max_char_length, precision_and_scale, returned_argument_type, type_class, varchar,
@@ -111,23 +111,33 @@ impl Binder<'_> {
         whens: impl IntoIterator<Item = (&'e Expr, &'e Expr)>,
         otherwise: Option<&Expr>,
     ) -> SqlResult<TypedExpr> {
+        let is_statement = std::mem::take(&mut self.mode.is_case_statement);
+        let whens = Vec::from_iter(whens);
         let mut compared: Vec<TypedExpr> =
             operand.map(|operand| self.bind_expr(operand)).transpose()?.into_iter().collect();
+
         let (mut tests, mut values) = (Vec::new(), Vec::new());
-        for (when, then) in whens {
-            match compared.first().map(|operand| bool_as_json(when, operand)) {
-                Some(Some(document)) => compared.push(document),
-                Some(None) => compared.push(self.bind_expr(when)?),
+        for (when, then) in &whens {
+            match operand {
+                Some(_) => compared.push(self.bind_expr(when)?),
                 None => tests.push(self.bind_branch_condition(when)?),
             }
             values.push(self.bind_expr(then)?);
         }
         if !compared.is_empty() {
+            match is_statement {
+                true => booleans_as_json(
+                    &mut compared,
+                    operand.into_iter().chain(whens.iter().map(|(when, _)| *when)),
+                ),
+                false => compared = compared.iter().map(TypedExpr::json_as_text).collect(),
+            }
             tests = self.simple_case_conditions(compared)?;
         }
         if let Some(otherwise) = otherwise {
             values.push(self.bind_expr(otherwise)?);
         }
+        self.type_parameters_as_json(&mut values);
         let nullable = otherwise.is_none() || values.iter().any(|value| value.nullable);
         let (ty, forms) = self.coerce_to_common_type_unrounded(&values);
         if type_class(&ty) == TypeClass::Text {
@@ -145,16 +155,12 @@ impl Binder<'_> {
 
     /// Builds the conditions of `CASE x WHEN a … WHEN b …` from the list `[x, a, b, …]`.
     fn simple_case_conditions(&mut self, mut compared: Vec<TypedExpr>) -> SqlResult<Vec<Sql>> {
-        let is_text =
-            |value: &TypedExpr| type_class(&value.ty) == TypeClass::Text && value.ty != ColumnType::Json;
-        // `CASE json WHEN 'text'` compares strings, unlike `json = 'text'`.
-        let long_text = ColumnType::Text { kind: LobKind::Long, collation: self.input.collation };
-        let document = compared.first().filter(|operand| operand.ty == ColumnType::Json);
-        let document = document.map(|operand| TypedExpr::new(operand.sql(), long_text));
+        let is_text = |value: &TypedExpr| type_class(&value.ty) == TypeClass::Text;
+
         self.unify_operand_collations(&mut compared, "case")?;
         let mut tests = Vec::new();
         for when in compared.iter().skip(1) {
-            let operand = document.as_ref().filter(|_| is_text(when)).unwrap_or(&compared[0]);
+            let operand = &compared[0];
             // If the operand is a string, a date in WHEN is compared as a string.
             let when = match is_text(operand) && type_class(&when.ty).is_temporal() {
                 true => self.as_connection_string(when),
@@ -188,7 +194,10 @@ impl Binder<'_> {
             }
             _ => arg.clone(),
         };
-        let (one, other) = self.fold_date_operands(displayed(&args[0]), displayed(&args[1]));
+        let mut compared = [displayed(&args[0]), displayed(&args[1])];
+        booleans_as_json(&mut compared, &call.args);
+        let [one, other] = compared;
+        let (one, other) = self.fold_date_operands(one, other);
         let test = self.compare_without_collation_check(BinaryOp::Equal, &one, &other)?.sql();
         let value = &args[0];
         let is_temporal = type_class(&value.ty).is_temporal();
@@ -226,7 +235,8 @@ impl Binder<'_> {
 
     /// Binds COALESCE or IFNULL.
     fn bind_coalesce(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
-        let args = self.bind_args(call)?;
+        let mut args = self.bind_args(call)?;
+        self.type_parameters_as_json(&mut args);
         let (ty, mut forms) = self.coerce_to_common_type_unrounded(&args);
         let ty = bit_to_unsigned(ty);
         if type_class(&ty) == TypeClass::Text {
@@ -243,6 +253,10 @@ impl Binder<'_> {
                 TypedExprKind::Conditional(Arc::new(ConditionalExpr::new(selector, args.clone(), &ty, forms)))
             }
             1 => TypedExprKind::Computed(forms.remove(0)),
+            _ if ty == ColumnType::Json => TypedExprKind::SelectedJson {
+                text: sql!("coalesce({})", Sql::join(forms, ",")),
+                document: sql!("coalesce({})", Sql::join(args.iter().map(TypedExpr::as_document), ",")),
+            },
             _ if type_class(&ty) == TypeClass::DateTime
                 && args.iter().any(|arg| arg.ty == ColumnType::Date) =>
             {
@@ -283,7 +297,7 @@ impl Binder<'_> {
         call: &FunctionCall,
         sql_function: &'static str,
     ) -> SqlResult<TypedExpr> {
-        let args = self.bind_args(call)?;
+        let args: Vec<_> = self.bind_args(call)?.iter().map(TypedExpr::json_as_text).collect();
         if let Some(date) = self.greatest_or_least_date(sql_function, &args) {
             return Ok(date);
         }
@@ -327,9 +341,7 @@ impl Binder<'_> {
     /// Binds GREATEST or LEAST of dates mixed with other types, which are read as dates where possible and as
     /// strings otherwise.
     fn greatest_or_least_date(&self, sql_function: &'static str, args: &[TypedExpr]) -> Option<TypedExpr> {
-        let fits = |arg: &TypedExpr| {
-            arg.ty != ColumnType::Json && !arg.is_null_literal() && type_class(&arg.ty) != TypeClass::Time
-        };
+        let fits = |arg: &TypedExpr| !arg.is_null_literal() && type_class(&arg.ty) != TypeClass::Time;
         if !args.iter().any(is_date) || args.iter().all(is_date) || !args.iter().all(fits) {
             return None;
         }

@@ -98,6 +98,6 @@ impl Binder<'_> {
         let encoded_type = quote_text(&serde_json::to_string(&ty).map_err(SqlError::internal)?);
         let sql =
             sql!("json_value_as({},{},{})", document_sql(call, document)?, path.as_string(), encoded_type);
-        Ok(TypedExpr::new(sql, ty).with_coercibility(Coercibility::Implicit))
+        Ok(TypedExpr::new(sql, ty))
     }
 }

@@ -100,9 +100,9 @@ fn any_binary(args: &[TypedExpr]) -> bool {
 }
 
 impl Binder<'_> {
-    /// Binds the arguments of a string function, converting BIT values to bytes.
+    /// Binds the arguments of a string function, converting BIT values to bytes and JSON values to text.
     fn bind_string_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
-        Ok(self.bind_args(call)?.iter().map(TypedExpr::bit_as_bytes).collect())
+        Ok(self.bind_args(call)?.iter().map(|arg| arg.bit_as_bytes().json_as_text()).collect())
     }
 
     /// Returns the SQLite name of the arguments' common collation. `compares` is set if the function compares
@@ -175,7 +175,7 @@ impl Binder<'_> {
         let form = |arg: &TypedExpr| match type_class(&arg.ty) {
             _ if numbers => arg.as_number(),
             ty if ty.is_temporal() => self.as_connection_string(arg),
-            _ => arg.clone(),
+            _ => arg.json_as_text(),
         };
         let mut args: Vec<TypedExpr> = args.iter().map(form).collect();
         // Unlike `=`, FIELD compares strings in the collation of its first argument.

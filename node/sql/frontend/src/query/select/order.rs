@@ -183,12 +183,13 @@ impl Binder<'_> {
                     _ if value.is_literal() || value.is_parameter() => {}
                     // The bound select item has one value per group, but GROUP BY needs one per row, so bind
                     // the expression again.
-                    Some(expr) if nondeterministic => terms.push(collated_term(&self.bind_expr(expr)?)),
+                    Some(expr) if nondeterministic => terms.push(group_key(&self.bind_expr(expr)?)),
+                    _ if value.ty == ColumnType::Json && !value.is_volatile() => terms.push(group_key(value)),
                     _ => terms.push(sql!("{}{}", position, collate_suffix(value))),
                 }
                 continue;
             }
-            terms.push(collated_term(&self.bind_expr(&term.expr)?));
+            terms.push(group_key(&self.bind_expr(&term.expr)?));
         }
         if terms.is_empty() && (single_group || !group_by.is_empty()) {
             terms.push(Sql::null());
@@ -248,4 +249,9 @@ impl Binder<'_> {
         }
         Ok(order_clause(terms))
     }
+}
+
+/// JSON values such as `1` and `1.0` are equal although their texts differ.
+fn group_key(value: &TypedExpr) -> Sql {
+    if value.ty == ColumnType::Json { value.json_sort_key() } else { collated_term(value) }
 }
