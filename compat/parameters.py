@@ -53,6 +53,15 @@ def with_literals(sql: str) -> str:
     return MARKER.sub(r"\2", sql)
 
 
+def with_hidden_conditions(part: grammar.Part | str) -> str:
+    """Returns an equivalent statement with each predicate in COALESCE, where MySQL's optimizer cannot rewrite it."""
+    if isinstance(part, str):
+        return part
+    sql = "".join(map(with_hidden_conditions, part.parts))
+    is_predicate = part.kind == "truth" and any(isinstance(inner, str) and " " in inner for inner in part.parts)
+    return f"COALESCE({sql})" if is_predicate else sql
+
+
 def variable_value(kind: int, text: str) -> str:
     """Returns SQL for a user variable of the parameter's type. A variable holds a time as a string."""
     if kind == FIELD_TYPE.DOUBLE:
@@ -158,10 +167,17 @@ class BindingPlayer(generated.Player):
                 if not self.differs(str(statement), table):
                     part.parts = before
 
+    def is_caused_by_optimizer(self, statement: grammar.Part, table: str | None) -> bool:
+        sql = str(statement)
+        mysql, borealis = self.run(with_hidden_conditions(statement), table)[0], self.run(sql, table)[1]
+        return not any(answer.lost for answer in mysql) and not first_difference(sql, mysql, borealis)
+
     def verdict(self, statement: grammar.Part, table: str | None) -> str:
         """Runs a statement. If its result differs, shrinks it and looks for the cause in differences.toml."""
         verdict = self.classify(str(statement), table)
         if verdict == OTHER_RESULT and (found := self.difference):
+            if self.is_caused_by_optimizer(statement, table):
+                return AS_OTHER_PLAN
             self.shrink(statement, table)
             self.unbind_irrelevant_parameters(statement, table)
             self.shrink(statement, table)
@@ -195,5 +211,6 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
         if verdict != IDENTICAL:
             player.differs(str(statement), table)
             protocol = "binary" if pair.is_binary else "text"
-            print(f"{protocol}: {verdict}", statement, *generated.only(*player.answers), sep="\t", file=log, flush=True)
+            label = f"{protocol} {number}: {verdict}"
+            print(label, statement, *generated.only(*player.answers), sep="\t", file=log, flush=True)
     return verdicts
