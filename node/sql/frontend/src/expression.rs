@@ -408,7 +408,7 @@ impl Binder<'_> {
 
 /// Returns whether a query returns at most one row. `select` is true if that is already known of the SELECT
 /// inside the query.
-fn returns_at_most_one_row(query: &Query, select: bool) -> bool {
+pub(crate) fn returns_at_most_one_row(query: &Query, select: bool) -> bool {
     let limited = |limit: &Limit| matches!(limit.count.kind, ExprKind::Int(0 | 1));
     if query.limit.as_ref().is_some_and(limited) {
         return true;

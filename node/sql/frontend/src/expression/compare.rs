@@ -347,22 +347,22 @@ fn is_binary_literal(value: &TypedExpr) -> bool {
         || type_class(&value.ty) == TypeClass::Blob && value.coercibility == Coercibility::Coercible
 }
 
-/// Converts a hexadecimal or `_binary` literal to a string when it is compared with a UTF-8 string column.
-fn binary_literal_as_string(bytes: &TypedExpr, other_operand: &TypedExpr) -> Option<TypedExpr> {
-    if !is_binary_literal(bytes) {
-        return None;
-    }
-    let collation = other_operand.collation().filter(|own| own.info().charset.starts_with("utf8"))?;
-    if type_class(&other_operand.ty) != TypeClass::Text || other_operand.coercibility > Coercibility::Implicit
+/// Converts a hexadecimal or `_binary` literal to a string when it is compared with a string column.
+fn binary_literal_as_string(literal: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
+    if !is_binary_literal(literal)
+        || type_class(&other.ty) != TypeClass::Text
+        || other.coercibility > Coercibility::Implicit
     {
         return None;
     }
-    let Some(Value::Bytes(bytes)) = bytes.literal_value() else {
-        return Some(TypedExpr::new(sql!("my_text({})", bytes.sql()), varchar(bytes.max_chars(), collation)));
-    };
-    let text = String::from_utf8(bytes.clone()).ok()?;
-    let ty = varchar(u32::try_from(text.chars().count()).unwrap_or(u32::MAX), collation);
-    Some(TypedExpr::literal(Value::Text(text), ty))
+    let collation = other.collation()?;
+    let (charset, ty) = (collation.info().charset, varchar(literal.max_chars(), collation));
+    Some(match literal.literal_value() {
+        Some(Value::Bytes(bytes)) if charset.starts_with("utf8") => {
+            TypedExpr::literal(Value::Text(String::from_utf8(bytes.clone()).ok()?), ty)
+        }
+        _ => TypedExpr::new(sql!("text_in('{}',{})", charset, literal.sql()), ty),
+    })
 }
 
 /// Joins conditions with AND or OR. Long lists form a balanced tree, because SQLite limits expression depth.

@@ -16,6 +16,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 use super::or_factoring::factor_disjunctions;
 use crate::binder::{Binder, ViewBaseTableMapping};
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
+use crate::expression::returns_at_most_one_row;
 use crate::expression::type_rules::as_query_column;
 use crate::expression::typed_expr::TypedExpr;
 use crate::scope::{ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority};
@@ -292,7 +293,8 @@ impl Binder<'_> {
         let mut selected = self.bind_select_in_scope(select, context)?;
         let aggregates = self.scopes.pop().is_some_and(|scope| scope.has_aggregates);
         let one_row = select.from.is_none() || (select.group_by.is_empty() && aggregates);
-        selected.columns.iter_mut().for_each(|column| column.is_constant |= one_row);
+        let is_constant = context.query.map_or(one_row, |query| returns_at_most_one_row(query, one_row));
+        selected.columns.iter_mut().for_each(|column| column.is_constant |= is_constant);
         Ok(BoundQuery { single_row: one_row, ..selected })
     }
 
