@@ -282,13 +282,17 @@ impl Binder<'_> {
 }
 
 impl TypedExpr {
-    /// Returns the SQL of a string that becomes a JSON string. If it is computed from a JSON value, it must lose SQLite's
-    /// JSON subtype.
+    /// Returns the SQL of a string or time as the content of a JSON string. Other values are unchanged.
     pub(super) fn as_json_string(&self) -> Sql {
-        if self.is_table_column() || self.is_literal() || self.is_parameter() {
-            self.sql()
-        } else {
-            sql!("({}||'')", self.sql())
+        match type_class(&self.ty) {
+            // Times in JSON always have six fractional digits.
+            TypeClass::Time => self.coerce_to(&ColumnType::Time(6)),
+            TypeClass::DateTime => self.coerce_to(&ColumnType::DateTime(6)),
+            // A string that is computed from a JSON value must lose SQLite's JSON subtype.
+            TypeClass::Text if !self.is_table_column() && !self.is_literal() && !self.is_parameter() => {
+                sql!("({}||'')", self.sql())
+            }
+            _ => self.sql(),
         }
     }
 
@@ -300,8 +304,7 @@ impl TypedExpr {
             class if class == TypeClass::Decimal || self.ty.can_exceed_i64() => {
                 sql!("json_weight(CAST({} AS TEXT))", self.sql())
             }
-            TypeClass::Text => sql!("scalar_weight({})", self.as_json_string()),
-            _ => sql!("scalar_weight({})", self.sql()),
+            _ => sql!("scalar_weight({})", self.as_json_string()),
         }
     }
 }

@@ -263,17 +263,14 @@ fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
         _ if matches!(value.ty, ColumnType::Geometry { .. }) => {
             sql!("as_json(my_st_asgeojson({}))", value.sql())
         }
-        _ if written.is_some_and(is_boolean_expr) => sql!("json_truth({})", value.sql()),
+        TypeClass::Int if written.is_some_and(is_boolean_expr) => sql!("json_truth({})", value.sql()),
         TypeClass::Double => sql!("CAST({} AS REAL)", value.sql()),
         TypeClass::Decimal => sql!("as_json({})", value.unrounded().sql()),
         TypeClass::Int if matches!(value.ty, ColumnType::Bit(_)) => {
             sql!("json_bytes({},{})", value.ty.protocol_type(), value.bit_as_bytes().sql())
         }
         TypeClass::Int if value.ty.can_exceed_i64() => sql!("as_json({})", value.sql()),
-        // Times in JSON always have six fractional digits.
-        TypeClass::Time => value.coerce_to(&ColumnType::Time(6)),
-        TypeClass::DateTime => value.coerce_to(&ColumnType::DateTime(6)),
-        TypeClass::Text => value.as_json_string(),
+        TypeClass::Text | TypeClass::Time | TypeClass::DateTime => value.as_json_string(),
         TypeClass::Blob => {
             let number = if let ColumnType::VarBinary(_) = value.ty { 15 } else { value.ty.protocol_type() };
             sql!("json_bytes({},{})", number, value.sql())
