@@ -146,6 +146,7 @@ impl Binder<'_> {
         }
         let cast = value.cast(ty);
         if type_class(ty) == TypeClass::Double {
+            self.keep_bound_dates(inner);
             // Unlike other floating-point numbers, the result is truncated where an integer is needed.
             return Ok(
                 cast.with_integer(|cast| sql!("CAST({} AS INTEGER)", cast.check_bigint_range(cast.sql())))

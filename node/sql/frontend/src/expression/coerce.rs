@@ -294,6 +294,9 @@ impl TypedExpr {
         if let Some(rounded) = self.rounded_to_seconds() {
             return rounded.as_bitwise_operand();
         }
+        if let Some(choice) = self.as_conditional().filter(|choice| choice.has_numeric_value()) {
+            return choice.as_bitwise_operand();
+        }
         if self.numeric_value_differs_from_text() {
             return self.as_number().as_bitwise_operand();
         }

@@ -14,6 +14,7 @@ use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
 
+use super::aggregates::has_aggregate;
 use super::collations::illegal_mix_error;
 use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
 use super::typed_expr::{TypedExpr, TypedExprKind};
@@ -205,15 +206,30 @@ impl Binder<'_> {
     }
 
     /// In a condition, MySQL caches the constant strings of IN and BETWEEN, which then lose their own numeric values.
-    fn cache_constant_strings(&self, operands: &mut [TypedExpr]) {
-        if !matches!(self.scope().clause, "where clause" | "on clause")
-            || operands.iter().all(|operand| operand.constant)
+    fn cache_constant_strings<'e>(
+        &self,
+        operands: &mut [TypedExpr],
+        written: impl IntoIterator<Item = &'e Expr>,
+    ) {
+        let is_affected = |operand: &TypedExpr| {
+            type_class(&operand.ty) == TypeClass::Text && operand.has_own_numeric_value()
+        };
+        if !matches!(self.scope().clause, "where clause" | "on clause" | "having clause")
+            || !operands.iter().any(is_affected)
         {
             return;
         }
-        for operand in operands.iter_mut().filter(|operand| {
-            operand.constant && type_class(&operand.ty) == TypeClass::Text && operand.has_own_numeric_value()
-        }) {
+        let reads_rows = |expr: &Expr| {
+            has_aggregate(expr)
+                || expr.contains(|part| {
+                    matches!(part.kind, ExprKind::Column { .. }) || part.subquery().is_some()
+                })
+        };
+        let (varying, constant): (Vec<_>, Vec<_>) =
+            operands.iter_mut().zip(written).partition(|(_, expr)| reads_rows(expr));
+        for (operand, _) in
+            constant.into_iter().filter(|(operand, _)| !varying.is_empty() && is_affected(operand))
+        {
             operand.node = TypedExprKind::Computed(operand.sql());
         }
     }

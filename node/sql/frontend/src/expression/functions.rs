@@ -232,6 +232,7 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
     match arg_type {
         ArgType::Text => value.as_string(),
         ArgType::Bytes => value.as_bytes(),
+        ArgType::Integer if is_text && value.as_conditional().is_some() => value.as_bitwise_operand(),
         ArgType::Integer if value.numeric_value_differs_from_text() => value.as_number().sql(),
         ArgType::Integer if value.has_own_integer() => value.as_bitwise_operand(),
         ArgType::Integer if is_text => {

@@ -72,7 +72,9 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
             }
             // Only the first two arguments can supply a type, so `LEAST(?, ?, n)` compares strings.
             "greatest" | "least" => {
-                let later = call.args.iter().skip(2).filter(|arg| has_type_of_parameters(arg));
+                let later = call.args.iter().skip(2).filter(|arg| {
+                    innermost_type_sources(arg).iter().all(|source| matches!(source.kind, ExprKind::Param(_)))
+                });
                 (call.args.iter().take(2).chain(later).collect(), ParameterType::Text)
             }
             "coalesce" | "ifnull" | "nullif" => (call.args.iter().collect(), ParameterType::Text),
@@ -83,17 +85,16 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
     })
 }
 
-/// Returns whether an expression takes its type only from parameters.
-fn has_type_of_parameters(expr: &Expr) -> bool {
-    let mut pending = vec![expr];
+/// Returns the innermost operands from which an expression takes its type.
+fn innermost_type_sources(expr: &Expr) -> Vec<&Expr> {
+    let (mut pending, mut sources) = (vec![expr], Vec::new());
     while let Some(next) = pending.pop() {
         match type_sources(next) {
             Some((operands, _)) => pending.extend(operands),
-            None if matches!(next.kind, ExprKind::Param(_)) => {}
-            None => return false,
+            None => sources.push(next),
         }
     }
-    true
+    sources
 }
 
 /// Returns the operands that take the type of the first typed one among them, and their type if none has one.
@@ -272,8 +273,15 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// Keeps the dates that are bound in an expression from getting a time of day, because it is read as a number.
+    pub(super) fn keep_bound_dates(&mut self, expr: &Expr) {
+        if !self.parameters.contexts.is_empty() {
+            self.keep_bound_types(innermost_type_sources(expr), &[ParameterType::DateTime]);
+        }
+    }
+
     /// Lets the parameters among `operands` keep the types of their values, instead of widening them to one of `types`.
-    pub(super) fn keep_bound_types<'e>(
+    fn keep_bound_types<'e>(
         &mut self,
         operands: impl IntoIterator<Item = &'e Expr>,
         types: &[ParameterType],

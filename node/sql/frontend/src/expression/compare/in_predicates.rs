@@ -105,7 +105,7 @@ impl Binder<'_> {
         }
         let several = items.len() > 1;
         if several {
-            self.cache_constant_strings(&mut all);
+            self.cache_constant_strings(&mut all, std::iter::once(value).chain(items));
             self.binary_operands_as_strings(&mut all);
         } else if super::dates::converts_constants(&all[0]) {
             all[1] = self.fold_string_constant(&all[1]);

@@ -1,6 +1,5 @@
 //! Binding of LIKE and BETWEEN.
 
-use node_sql_catalog::parameters::ParameterType;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal;
@@ -37,7 +36,7 @@ impl Binder<'_> {
             return Ok(if not { same.with_sql(other) } else { same });
         }
         let mut all = [self.bind_expr(value)?, self.bind_expr(low)?, self.bind_expr(high)?];
-        self.cache_constant_strings(&mut all);
+        self.cache_constant_strings(&mut all, [value, low, high]);
         let numbers = all.iter().any(|value| type_class(&value.ty).is_number());
         // BETWEEN does not use the order of JSON values.
         for json in all.iter_mut().filter(|value| value.ty == ColumnType::Json) {
@@ -49,7 +48,7 @@ impl Binder<'_> {
         let is_date_column = is_date(&all[0]) && all[0].is_table_column();
         if texts && numbers && !(is_date_column && all[1..].iter().all(is_date_bound)) {
             if !is_date_column {
-                self.keep_bound_types([value, low, high], &[ParameterType::DateTime]);
+                [value, low, high].into_iter().for_each(|operand| self.keep_bound_dates(operand));
             }
             // A bound that is a date still gets as many digits as the column has.
             let ty = if all[0].ty == ColumnType::Date { ColumnType::Date } else { ColumnType::DateTime(6) };
