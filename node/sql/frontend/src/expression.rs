@@ -10,6 +10,7 @@ pub(crate) mod conditional;
 pub(crate) mod fulltext;
 pub(crate) mod functions;
 mod implied_conditions;
+mod json_values;
 pub(crate) mod operator_chains;
 mod operators;
 pub(crate) mod out_of_range;

@@ -14,23 +14,16 @@ use crate::connection::with_translate_context;
 
 fn conversion_expression(before: &ColumnDef, to: &ColumnType) -> Option<String> {
     let name = quote_identifier(&before.name);
+    let (old, new) = (type_class(&before.ty), type_class(to));
     Some(match (&before.ty, to) {
         (ColumnType::Bit(_), _)
         | (ColumnType::Int { .. }, ColumnType::Enum { .. } | ColumnType::Set { .. }) => return None,
         // A string gets the number as it is displayed.
-        (from, _)
-            if type_class(from).is_number()
-                && !type_class(to).is_number()
-                && !type_class(to).is_temporal() =>
-        {
+        _ if old.is_number() && !new.is_number() && !new.is_temporal() => {
             format!("CONCAT({name})")
         }
-        (ColumnType::Enum { .. } | ColumnType::Set { .. }, _) if type_class(to).is_number() => name,
-        (from, _)
-            if type_class(from).is_temporal() && type_class(to).is_number() && *to != ColumnType::Year =>
-        {
-            name
-        }
+        (ColumnType::Enum { .. } | ColumnType::Set { .. }, _) if new.is_number() => name,
+        _ if old.is_temporal() && new.is_number() && *to != ColumnType::Year => name,
         (ColumnType::Date, ColumnType::Time(_))
         | (ColumnType::Time(_), ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_)) => {
             name

@@ -400,18 +400,18 @@ impl Session {
             self.interrupt.kill.check()?;
         }
         // The first row is assigned even if a second one makes the statement fail.
-        if let Some(row) = found {
+        if count.as_ref().err().is_none_or(|error| error.code == SqlError::too_many_rows().code)
+            && let Some(row) = &mut found
+        {
             let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();
-            if count.as_ref().err().is_none_or(|error| error.code == SqlError::too_many_rows().code) {
-                self.assign_user_variables(targets.iter().cloned().zip(row), &types)?;
-            }
-            self.context.session.lock().found_rows = count?;
-            return Ok(1);
+            self.assign_user_variables(targets.iter().cloned().zip(std::mem::take(row)), &types)?;
         }
         let mut session = self.context.session.lock();
         session.found_rows = count?;
-        session.add_condition(WarningLevel::Warning, &no_data_condition());
-        Ok(0)
+        if found.is_none() {
+            session.add_condition(WarningLevel::Warning, &no_data_condition());
+        }
+        Ok(found.is_some().into())
     }
 
     fn explain(

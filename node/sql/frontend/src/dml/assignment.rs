@@ -178,7 +178,7 @@ impl TypedExpr {
             return integer_literal(u64_from_be_bytes(bytes));
         }
         let value = self.unrounded();
-        if value.ty == ColumnType::Json
+        if value.is_valid_json()
             && !matches!(ty, ColumnType::Bit(_))
             && let Some(kind) = json_conversion_kind(ty)
         {

@@ -7,7 +7,6 @@ use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::charset::Charset;
 use node_sql_types::numeric_order::parse_leading_double;
-use node_sql_types::types::LobKind;
 use node_sql_types::types::{ColumnType, INVALID_ENUM_MARKER, Value};
 
 use super::conditional::ConditionalExpr;
@@ -126,16 +125,6 @@ impl TypedExpr {
         let ColumnType::Bit(bits) = self.ty else { return self.clone() };
         let sql = sql!("bit_bytes({},{})", self.sql(), bits.div_ceil(8));
         Self { nullable: self.nullable, ..Self::new(sql, ColumnType::VarBinary(bits.into())) }
-    }
-
-    /// Converts a JSON value to its text, for an operation that does not compare JSON values. As a number, it still has
-    /// its JSON value. Other values are unchanged.
-    pub(super) fn json_as_text(&self) -> Self {
-        let (ColumnType::Json, Some(collation)) = (&self.ty, self.ty.text_collation()) else {
-            return self.clone();
-        };
-        let node = TypedExprKind::StringWithNumber(self.sql(), Box::new(self.as_number()));
-        Self { node, ty: ColumnType::Text { kind: LobKind::Long, collation }, ..self.clone() }
     }
 
     /// Returns whether the expression has a numeric value of its own, which numeric contexts use instead of

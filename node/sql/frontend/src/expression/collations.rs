@@ -29,15 +29,7 @@ impl DerivedCollation {
             Some(literal) => literal.is_ascii(),
             None => collation.info().charset == "ascii",
         };
-        Some(Self {
-            collation,
-            coercibility: if text.ty == ColumnType::Json {
-                Coercibility::Implicit
-            } else {
-                text.coercibility
-            },
-            ascii,
-        })
+        Some(Self { collation, coercibility: text.coercibility, ascii })
     }
     /// Returns whether MySQL implicitly converts a string from the character set of `other` to this one.
     fn can_convert_from(self, other: Self) -> bool {

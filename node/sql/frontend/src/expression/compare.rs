@@ -8,7 +8,6 @@ mod rows;
 mod years;
 
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
-use node_sql_parser::functions::is_boolean_expr;
 use node_sql_parser::print::operator_symbol;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -16,6 +15,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use super::aggregates::has_aggregate;
 use super::collations::illegal_mix_error;
+use super::json_values::booleans_as_json;
 use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
 use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::binder::Binder;
@@ -297,34 +297,6 @@ impl Binder<'_> {
     }
 }
 
-impl TypedExpr {
-    /// Returns the SQL of a string or time as the content of a JSON string. Other values are unchanged.
-    pub(super) fn as_json_string(&self) -> Sql {
-        match type_class(&self.ty) {
-            // Times in JSON always have six fractional digits.
-            TypeClass::Time => self.coerce_to(&ColumnType::Time(6)),
-            TypeClass::DateTime => self.coerce_to(&ColumnType::DateTime(6)),
-            // A string that is computed from a JSON value must lose SQLite's JSON subtype.
-            TypeClass::Text if !self.is_table_column() && !self.is_literal() && !self.is_parameter() => {
-                sql!("({}||'')", self.sql())
-            }
-            _ => self.sql(),
-        }
-    }
-
-    /// Returns a key that sorts in MySQL's JSON order. A non-JSON value is treated as a JSON scalar.
-    pub(crate) fn json_sort_key(&self) -> Sql {
-        match type_class(&self.ty) {
-            _ if self.ty == ColumnType::Json => sql!("json_weight({})", self.as_document()),
-            // These numbers can be text in SQLite, and have more digits than a double.
-            class if class == TypeClass::Decimal || self.ty.can_exceed_i64() => {
-                sql!("json_weight(CAST({} AS TEXT))", self.sql())
-            }
-            _ => sql!("scalar_weight({})", self.as_json_string()),
-        }
-    }
-}
-
 /// Returns the SQL of two strings such that SQLite compares them in the `required` collation.
 fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) -> (Sql, Sql) {
     // SQLite uses the left operand's collation if it has one. This rule also applies to a derived table's
@@ -380,7 +352,8 @@ fn binary_literal_as_string(literal: &TypedExpr, other: &TypedExpr) -> Option<Ty
         Some(Value::Bytes(bytes)) if charset.starts_with("utf8") => {
             TypedExpr::literal(Value::Text(String::from_utf8(bytes.clone()).ok()?), ty)
         }
-        _ => TypedExpr::new(sql!("text_in('{}',{})", charset, literal.sql()), ty),
+        // Invalid bytes stay a blob, which equals no string.
+        _ => TypedExpr::new(sql!("ifnull(text_in('{}',{}),{})", charset, literal.sql(), literal.sql()), ty),
     })
 }
 
@@ -396,21 +369,4 @@ fn join_as_balanced_tree(mut conditions: Vec<Sql>, separator: &'static str) -> S
         separator,
         join_as_balanced_tree(second, separator)
     )
-}
-
-/// If one of the compared operands is JSON, converts the booleans among them to JSON booleans instead of 1 or 0.
-pub(crate) fn booleans_as_json<'e>(operands: &mut [TypedExpr], written: impl IntoIterator<Item = &'e Expr>) {
-    if !operands.iter().any(|operand| operand.ty == ColumnType::Json) {
-        return;
-    }
-    for (operand, written) in operands.iter_mut().zip(written).filter(|(_, written)| is_boolean_expr(written))
-    {
-        *operand = match written.kind {
-            ExprKind::Bool(value) => TypedExpr::literal(Value::Text(value.to_string()), ColumnType::Json),
-            _ => TypedExpr::new(
-                sql!("(CASE {} WHEN 1 THEN 'true' WHEN 0 THEN 'false' END)", operand.sql()),
-                ColumnType::Json,
-            ),
-        };
-    }
 }

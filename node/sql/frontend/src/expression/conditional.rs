@@ -149,16 +149,6 @@ impl ConditionalExpr {
 }
 
 impl TypedExpr {
-    /// Returns the SQL of a JSON value as a document. A parameter is parsed only here, and not when it is displayed.
-    pub(crate) fn as_document(&self) -> Sql {
-        match &self.node {
-            TypedExprKind::Parameter(_) => sql!("json({})", self.sql()),
-            TypedExprKind::SelectedJson { document, .. } => document.clone(),
-            TypedExprKind::Conditional(choice) => choice.convert_branches(Self::as_document),
-            _ => self.sql(),
-        }
-    }
-
     /// Returns whether rounding to the displayed scale may change the value, and not only its trailing zeros.
     pub(crate) fn has_hidden_digits(&self) -> bool {
         self.has_extended_scale()

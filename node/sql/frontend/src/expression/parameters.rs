@@ -354,7 +354,12 @@ impl Binder<'_> {
 
     /// Makes the parameters among the branches of IF, CASE or COALESCE documents if the other branches are.
     pub(super) fn type_parameters_as_json(&self, branches: &mut [TypedExpr]) {
-        let is_untyped = |branch: &TypedExpr| matches!(branch.node, TypedExprKind::Parameter(number) if self.parameter_binding(number) == ParameterBinding::AsPrepared);
+        let is_untyped = |branch: &TypedExpr| match branch.node {
+            TypedExprKind::Parameter(number) => {
+                self.parameter_binding(number) == ParameterBinding::AsPrepared
+            }
+            _ => false,
+        };
         if branches
             .iter()
             .find(|branch| !is_untyped(branch))

@@ -160,13 +160,6 @@ impl TypedExpr {
         }
     }
 
-    /// Returns whether a JSON value is converted to a number or date by its JSON type. COALESCE parses its text
-    /// instead, so that `"2"` and `true` are 0.
-    pub(super) fn converts_as_json(&self) -> bool {
-        self.ty == ColumnType::Json
-            && !matches!(self.node, TypedExprKind::SelectedJson { .. } | TypedExprKind::Parameter(_))
-    }
-
     pub(crate) fn literal_value(&self) -> Option<&Value> {
         match &self.node {
             TypedExprKind::Literal(bind) => match &**bind {

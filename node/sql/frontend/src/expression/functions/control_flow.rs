@@ -14,8 +14,9 @@ use node_sql_types::types::{ColumnType, IntKind, LobKind};
 use super::temporal::string_fraction_digits;
 use super::{SpecialCaseFunction, special_case_function};
 use crate::binder::Binder;
-use crate::expression::compare::{booleans_as_json, invalid_date_as_zero, is_date};
+use crate::expression::compare::{invalid_date_as_zero, is_date};
 use crate::expression::conditional::{BranchSelector, ConditionalExpr, has_cast_parameter};
+use crate::expression::json_values::booleans_as_json;
 use crate::expression::type_rules::{
     TypeClass, fsp, max_char_length, precision_and_scale, returned_argument_type, type_class, varchar,
 };
