@@ -105,6 +105,15 @@ impl ParameterType {
         matches!(self, Self::Date | Self::Time | Self::DateTime)
     }
 
+    /// Like [`Self::accepts`], for a column of this type. For an integer column, a string has the type of its number.
+    fn accepts_assigned(self, value: &Value, actual: Self) -> bool {
+        let number = match (self, actual) {
+            (Self::Int | Self::Unsigned, Self::Text) => parse_number(&value.text(), self),
+            _ => None,
+        };
+        self.accepts(number.map_or(actual, |(_, ty)| ty))
+    }
+
     /// Returns whether MySQL keeps the prepared statement if a parameter of this type gets a value of type `actual`.
     fn accepts(self, actual: Self) -> bool {
         self == actual
@@ -190,17 +199,7 @@ impl ParameterConverter {
                     Value::Int(_) | Value::UInt(_),
                 ) => continue,
                 (ParameterContext::Assigned(column), value) => {
-                    let parsed = match value {
-                        Value::Text(text)
-                            if actual == Some(ParameterType::Text)
-                                && matches!(column, ParameterType::Int | ParameterType::Unsigned) =>
-                        {
-                            parse_number(text, column)
-                        }
-                        _ => None,
-                    };
-                    let actual = parsed.map(|(_, ty)| ty).or(actual);
-                    is_reprepared |= actual.is_some_and(|actual| !column.accepts(actual));
+                    is_reprepared |= actual.is_some_and(|actual| !column.accepts_assigned(value, actual));
                     continue;
                 }
                 (ParameterContext::AnyValue | ParameterContext::BitOrYear, _) => continue,

@@ -103,6 +103,9 @@ impl TypedExpr {
             },
             ColumnType::DateTime(digits) => sql!("to_datetime({},{})", self.mark_date_source(sql), *digits),
             ColumnType::Time(digits) => sql!("to_time({},{})", self.as_time(), *digits),
+            ColumnType::VarChar { length, collation } if from == TypeClass::Blob => {
+                sql!("cast_char(text_in('{}',{}),{})", collation.info().charset, sql, *length)
+            }
             ColumnType::VarChar { length, .. } => sql!("cast_char({},{})", sql, *length),
             ColumnType::Binary(length) => sql!("cast_binary({},{})", sql, *length),
             ColumnType::VarBinary(_) => match from {

@@ -1,7 +1,7 @@
 //! String functions that need custom binding.
 
 use node_sql_functions::UNLIMITED_ARGS;
-use node_sql_parser::ast::{BinaryOp, FunctionCall};
+use node_sql_parser::ast::{BinaryOp, ExprKind, FunctionCall};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -20,7 +20,11 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         .never_null(),
     special_case_function("coercibility", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
-        let number = if args[0].is_null_literal() { Coercibility::Ignorable } else { args[0].coercibility };
+        let number = match call.args[0].kind {
+            _ if args[0].is_null_literal() => Coercibility::Ignorable,
+            ExprKind::UserVar(_) if args[0].collation().is_some() => Coercibility::Implicit,
+            _ => args[0].coercibility,
+        };
         Ok(binder.fold_type_dependent_result(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
     })
     .digits(10)
