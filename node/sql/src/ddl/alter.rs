@@ -274,7 +274,12 @@ impl DdlExecutor<'_> {
         self.check_zero_dates(request)?;
         let mut rows = None;
         if change.copies {
-            rows = Some(self.copy_rows(&change.old, &change.new, zeros)?);
+            let mut target = change.new.clone();
+            if request.is_upgrade {
+                // An earlier release has accepted the rows, even if a constraint's expression now has another result.
+                target.checks.clear();
+            }
+            rows = Some(self.copy_rows(&change.old, &target, zeros)?);
         } else {
             added_indexes(&change.old, &change.new)
                 .try_for_each(|index| self.build_index(&change.new, index))?;

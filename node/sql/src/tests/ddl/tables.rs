@@ -14,7 +14,7 @@ fn strings_sorted_by_an_earlier_release_are_sorted_again() {
     let store = server.store.clone();
     let mut client = server.client();
     client
-        .run("CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(9), KEY (name)) SELECT 1 AS id, 'ё' AS name");
+        .run("CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(9), KEY (name), CHECK (id > 1) NOT ENFORCED) SELECT 1 AS id, 'ё' AS name");
     let key = table_key("test", "t");
     let definition = || {
         let mut txn = store.begin(TxnOptions::default());
@@ -23,15 +23,18 @@ fn strings_sorted_by_an_earlier_release_are_sorted_again() {
     };
     let new = definition();
     assert!(!new.needs_index_rebuild());
+    let mut old = TableDef { collation_version: 0, ..new.clone() };
+    // The row has passed the constraint only as the earlier release evaluated it.
+    old.checks[0].enforced = true;
     let mut txn = store.begin(TxnOptions::default());
-    txn.put(key.clone(), encode(2, &TableDef { collation_version: 0, ..new.clone() }).expect("whole"))
-        .expect("free");
+    txn.put(key.clone(), encode(2, &old).expect("whole")).expect("free");
     txn.commit().expect("committed");
     assert!(definition().needs_index_rebuild());
     server.sessions().start_takeover_cleanup().expect("a thread").join().expect("no panic");
     assert!(!definition().needs_index_rebuild());
     assert_ne!(definition().id, new.id);
     assert_eq!(server.client().rows("SELECT * FROM t WHERE name = 'е'"), "1,ё");
+    assert_eq!(client.error("INSERT INTO t VALUES (0, NULL)").0, 3819);
 }
 
 #[test]
