@@ -54,26 +54,41 @@ def decode(packet: Any, column: Any) -> bytes:
     return data
 
 
-def execute(session: Any, sql: str, parameters: Sequence[Parameter]) -> Answer:
-    """Prepares, executes and closes a statement. An error raises PyMySQL's exception."""
+def prepare(session: Any, sql: str) -> bytes:
+    """Returns the statement's handle."""
     send, read = session._execute_command, session._read_packet  # noqa: SLF001
     send(COMMAND.COM_STMT_PREPARE, sql)
     handle, *counts = read().read_struct("<x4sHH")
     for _ in range(sum(count + 1 for count in counts if count)):
         read()
+    return bytes(handle)
+
+
+def execute_prepared(session: Any, handle: bytes, parameters: Sequence[Parameter]) -> Answer:
+    send, read = session._execute_command, session._read_packet  # noqa: SLF001
     nulls = sum(1 << at for at, (kind, _) in enumerate(parameters) if kind == FIELD_TYPE.NULL)
     types = b"".join(struct.pack("<H", kind) for kind, _ in parameters)
     values = b"".join(encode(*parameter) for parameter in parameters)
     header = handle + struct.pack("<BI", 0, 1) + nulls.to_bytes((len(parameters) + 7) // 8, "little")
     send(COMMAND.COM_STMT_EXECUTE, header + b"\1" + types + values)
+    if (first := read()).is_ok_packet():
+        return Answer(affected=OKPacketWrapper(first).affected_rows)
+    columns, rows = [read(FieldDescriptorPacket) for _ in range(first.read_length_encoded_integer())], []
+    read()
+    while not (packet := read()).is_eof_packet():
+        nulls = int.from_bytes(packet.read(1 + (len(columns) + 9) // 8), "little") >> 10
+        rows.append(tuple(None if nulls >> at & 1 else decode(packet, column) for at, column in enumerate(columns)))
+    return Answer([([column.type_code for column in columns], tuple(rows))])
+
+
+def close(session: Any, handle: bytes) -> None:
+    session._execute_command(COMMAND.COM_STMT_CLOSE, handle)  # noqa: SLF001
+
+
+def execute(session: Any, sql: str, parameters: Sequence[Parameter]) -> Answer:
+    """Prepares, executes and closes a statement. An error raises PyMySQL's exception."""
+    handle = prepare(session, sql)
     try:
-        if (first := read()).is_ok_packet():
-            return Answer(affected=OKPacketWrapper(first).affected_rows)
-        columns, rows = [read(FieldDescriptorPacket) for _ in range(first.read_length_encoded_integer())], []
-        read()
-        while not (packet := read()).is_eof_packet():
-            nulls = int.from_bytes(packet.read(1 + (len(columns) + 9) // 8), "little") >> 10
-            rows.append(tuple(None if nulls >> at & 1 else decode(packet, column) for at, column in enumerate(columns)))
-        return Answer([([column.type_code for column in columns], tuple(rows))])
+        return execute_prepared(session, handle, parameters)
     finally:
-        send(COMMAND.COM_STMT_CLOSE, handle)
+        close(session, handle)

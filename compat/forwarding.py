@@ -34,13 +34,16 @@ STATEMENTS = (
     "CALL set_autocommit({})",
     "EXECUTE multiply USING @factor",
     "EXECUTE total USING @n",
+    "EXECUTE measure USING @factor",
+    "EXECUTE measure USING @code",
 )
 START = (
-    "SET aurora_replica_read_consistency = 'GLOBAL', @factor = 1.5",
+    "SET aurora_replica_read_consistency = 'GLOBAL', @factor = 1.5, @code = '007'",
     "SELECT COUNT(*) FROM forwarding.t",
     "USE forwarding",
     "PREPARE multiply FROM 'UPDATE t SET n = n * ?'",
     "PREPARE total FROM 'CALL total(?)'",
+    "PREPARE measure FROM 'UPDATE t SET n = LENGTH(?)'",
 )
 IDENTICAL, OTHER_RESULT = "identical", "a result differs"
 

@@ -71,6 +71,12 @@ def variable_value(kind: int, text: str) -> str:
     return text if kind in (FIELD_TYPE.LONGLONG, FIELD_TYPE.NEWDECIMAL, FIELD_TYPE.NULL) else f"'{text}'"
 
 
+def execute_using(parameters: list[Parameter]) -> tuple[str, str]:
+    """Returns the SET and the EXECUTE that run the prepared statement `s` with these values."""
+    assignments = ", ".join(f"@p{at} = {variable_value(*value)}" for at, value in enumerate(parameters))
+    return f"SET {assignments}", "EXECUTE s USING " + ", ".join(f"@p{at}" for at in range(len(parameters)))
+
+
 class BindingPair(generated.Pair):
     """Sends a statement with marked literals as a prepared statement."""
 
@@ -83,9 +89,10 @@ class BindingPair(generated.Pair):
         sql = MARKER.sub("?", sql)
         if self.is_binary:
             return [self.execute_binary(session, sql, parameters) for session in self.sessions]
-        super().ask("SET " + ", ".join(f"@p{at} = {variable_value(*value)}" for at, value in enumerate(parameters)))
+        assignment, execution = execute_using(parameters)
+        super().ask(assignment)
         prepared = super().ask("PREPARE s FROM '{}'".format(sql.replace("'", "''")))
-        executed = super().ask("EXECUTE s USING " + ", ".join(f"@p{at}" for at in range(len(parameters))))
+        executed = super().ask(execution)
         return [first if first.code else second for first, second in zip(prepared, executed, strict=True)]
 
     @staticmethod

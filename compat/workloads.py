@@ -17,6 +17,7 @@ class Workload(NamedTuple):
 
 WORKLOADS = {
     "parameters": Workload("random statements with bound parameters", 50_000, 400, 96.0),
+    "repreparation": Workload("prepared statements that run four times with changing types", 10_000, 400, 100.0),
     "values": Workload("functions and conversions on random column values, also bound", 50_000, 2_500, 100.0),
     "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
     "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150, 100.0),
@@ -34,6 +35,7 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, l
     import changes
     import forwarding
     import parameters
+    import repreparation
     import schedules
     import side_effects
     import stored_programs
@@ -44,6 +46,7 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, l
     pair = [Server(server.login, server.revive) for server in servers]
     on_one_session = {
         "parameters": parameters.compare,
+        "repreparation": repreparation.compare,
         "values": values.compare,
         "side-effects": side_effects.compare,
         "stored-programs": stored_programs.compare,

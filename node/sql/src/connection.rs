@@ -14,7 +14,7 @@ use node_locks::Mutex;
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::column_conversion::{decimal_text, rounded_integer};
 use node_sql_catalog::context::{SessionContext, SessionState};
-use node_sql_catalog::parameters::ParameterType;
+use node_sql_catalog::parameters::{ParameterContext, ParameterType};
 use node_sql_catalog::plan::{
     BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
@@ -37,6 +37,7 @@ use crate::explain::QueryPlanRow;
 use crate::found_rows::filter_page;
 use crate::fulltext_search::{FulltextMatches, run_search};
 use crate::schema::SchemaView;
+use crate::session::prepared_statement::RetainedTypes;
 use crate::spill::vfs;
 use crate::statement_functions::FUNCTIONS;
 use crate::virtual_table::{SharedTxnState, SystemTableProvider, VirtualTableModule, register};
@@ -53,6 +54,10 @@ pub(crate) struct BindValues<'a> {
     pub(crate) parameters: &'a [Value],
     /// The types that the text values among `parameters` represent. A missing entry means a string.
     pub(crate) declared_types: &'a [ParameterType],
+    /// Where the prepared statement keeps its parameter types.
+    pub(crate) retained: Option<&'a RetainedTypes>,
+    /// For a forwarded statement: the parameter types that the replica has kept, if any.
+    pub(crate) forwarded_contexts: &'a [ParameterContext],
     /// The existing row, for ON DUPLICATE KEY UPDATE.
     pub(crate) old: &'a [Value],
     /// The row that could not be inserted, for ON DUPLICATE KEY UPDATE.

@@ -7,7 +7,7 @@
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::{Warning, WarningLevel};
-use node_sql_catalog::parameters::ParameterType;
+use node_sql_catalog::parameters::{ParameterContext, ParameterType};
 use node_sql_catalog::plan::IsolationLevel;
 use node_sql_catalog::storage::encoding::{push_values, read_values};
 use node_sql_types::collation::Collation;
@@ -52,6 +52,9 @@ pub(crate) struct ForwardRequest {
     /// The types that the text values among the parameters represent.
     #[serde(default)]
     pub(crate) declared_types: Vec<ParameterType>,
+    /// The parameter types that the statement has kept from an earlier execution, if any.
+    #[serde(default)]
+    pub(crate) parameter_contexts: Vec<ParameterContext>,
     /// The user variables from which EXECUTE has taken the parameters.
     #[serde(default)]
     pub(crate) parameter_names: Vec<String>,

@@ -32,6 +32,7 @@ mod kill;
 mod locks;
 mod manager;
 mod plan_cache;
+pub(crate) mod prepared_statement;
 mod privileges;
 mod promotion_cleanup;
 mod settings;
@@ -72,6 +73,7 @@ use serde::{Deserialize, Serialize};
 use crate::connection::{BindValues, QueryEngine, translate_in_session};
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
+use crate::session::prepared_statement::PreparedStatement;
 use crate::virtual_table::SharedTxnState;
 
 use background_tasks::BackgroundTasks;
@@ -155,12 +157,6 @@ impl SessionInterrupt {
     }
 }
 
-/// The text of a prepared statement, and the default database in which its names resolve.
-struct PreparedStatementText {
-    text: String,
-    database: Option<String>,
-}
-
 /// A client session. Only one thread uses it at a time.
 pub struct Session {
     store: Arc<dyn RowStore>,
@@ -182,8 +178,8 @@ pub struct Session {
     plans: PlanCache,
     /// The text of the DDL statement that is about to run.
     ddl_text: String,
-    prepared: HashMap<u64, Arc<PreparedStatementText>>,
-    named: HashMap<String, Arc<PreparedStatementText>>,
+    prepared: HashMap<u64, Arc<PreparedStatement>>,
+    named: HashMap<String, Arc<PreparedStatement>>,
     /// Tables opened with HANDLER, by alias.
     open_handlers: HashMap<String, handler_statement::OpenHandlerTable>,
 
@@ -273,7 +269,7 @@ impl Session {
         };
         let handle = self.next_handle;
         self.next_handle += 1;
-        let prepared = PreparedStatementText { text: first.to_owned(), database: self.database() };
+        let prepared = PreparedStatement::new(first, self.database());
         self.prepared.insert(handle, Arc::new(prepared));
         Ok(PreparedStatementInfo { handle, parameters: plan.translated.parameter_count, columns })
     }
@@ -312,7 +308,12 @@ impl Session {
         self.with_default_database(&prepared.database, |session| {
             session.run(
                 &prepared.text,
-                Some(BindValues { parameters, declared_types, ..BindValues::default() }),
+                Some(BindValues {
+                    parameters,
+                    declared_types,
+                    retained: Some(&prepared.retained),
+                    ..BindValues::default()
+                }),
                 sink,
             )
         })

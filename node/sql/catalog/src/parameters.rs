@@ -2,7 +2,7 @@
 //!
 //! PREPARE derives each parameter's type from its context. At execution, a string is converted to a number or a
 //! time where one is expected. If a value then does not fit its derived type, the statement is planned again, with
-//! the types of all its values.
+//! the types of all its values, and keeps those types for later executions.
 
 use std::borrow::Cow;
 
@@ -39,7 +39,7 @@ pub enum ParameterType {
 }
 
 /// What a parameter's context says about its type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ParameterContext {
     /// The value is used as it is, as in LIMIT.
     #[default]
@@ -47,6 +47,8 @@ pub enum ParameterContext {
     /// The parameter has its value's type, as in CAST, after a string has been parsed as this type. This does not
     /// affect the other parameters.
     TypedByValue(ParameterType),
+    /// Like a derived DATETIME, but a date gets no time of day.
+    DateOrDateTime,
     /// The value must be an integer of at least this size, as in LAG and NTILE.
     CountFrom(i64),
     /// The value is assigned as it is to a column of this type. If it does not fit, the other parameters are retyped.
@@ -56,6 +58,22 @@ pub enum ParameterContext {
     /// The value is a string: the pattern of a LIKE that an index may answer.
     Pattern,
     Derived(ParameterType),
+    /// The type of the value with which an earlier execution has prepared the statement again.
+    Retained(ParameterType),
+    /// Like `Retained`, for a value that is assigned to a column.
+    RetainedAssigned(ParameterType),
+}
+
+impl ParameterContext {
+    /// Returns the context for later executions of a statement that has been prepared again with a value of this type.
+    pub fn after_repreparation(self, ty: ParameterType) -> Self {
+        match self {
+            Self::Pattern if ty == ParameterType::Text => self,
+            Self::Derived(_) | Self::TypedByValue(_) | Self::Pattern => Self::Retained(ty),
+            Self::Assigned(_) => Self::RetainedAssigned(ty),
+            _ => self,
+        }
+    }
 }
 
 /// How a plan treats the value of a parameter.
@@ -74,6 +92,28 @@ pub enum ParameterBinding {
     PrefixPattern,
     /// The value is not allowed in its context.
     Invalid,
+}
+
+/// The values of one execution, after conversion.
+pub struct ResolvedParameters<'v> {
+    pub values: Cow<'v, [Value]>,
+    /// What the plan needs to know about the values. The list is empty if the prepared plan fits.
+    pub bindings: Vec<ParameterBinding>,
+    /// If the statement must be prepared again: the type of each value, or `None` for NULL.
+    pub new_types: Option<Vec<Option<ParameterType>>>,
+}
+
+/// The result of checking a value against its context, regardless of the other parameters.
+#[derive(Default)]
+struct CheckedParameter {
+    converted: Option<Value>,
+    /// The type of the converted value, or `None` for NULL.
+    actual: Option<ParameterType>,
+    /// The parameter's type in the prepared plan, or `None` if it follows the value.
+    derived: Option<ParameterType>,
+    is_mismatch: bool,
+    /// The binding, if the context alone determines it.
+    binding: Option<ParameterBinding>,
 }
 
 /// The session settings on which the conversion of parameters depends.
@@ -105,15 +145,6 @@ impl ParameterType {
         matches!(self, Self::Date | Self::Time | Self::DateTime)
     }
 
-    /// Like [`Self::accepts`], for a column of this type. For an integer column, a string has the type of its number.
-    fn accepts_assigned(self, value: &Value, actual: Self) -> bool {
-        let number = match (self, actual) {
-            (Self::Int | Self::Unsigned, Self::Text) => parse_number(&value.text(), self),
-            _ => None,
-        };
-        self.accepts(number.map_or(actual, |(_, ty)| ty))
-    }
-
     /// Returns whether MySQL keeps the prepared statement if a parameter of this type gets a value of type `actual`.
     fn accepts(self, actual: Self) -> bool {
         self == actual
@@ -130,105 +161,122 @@ impl ParameterType {
 }
 
 impl ParameterConverter {
-    /// Converts the values of one execution, and returns the bindings of the plan that they need. The list of
-    /// bindings is empty if the prepared plan fits. `declared` has the types that text values represent.
+    /// Converts the values of one execution. `declared` has the types that text values represent.
     pub fn resolve<'v>(
         self,
         contexts: &[ParameterContext],
         values: &'v [Value],
         declared: &[ParameterType],
-    ) -> (Cow<'v, [Value]>, Vec<ParameterBinding>) {
+    ) -> ResolvedParameters<'v> {
         let mut values = Cow::Borrowed(values);
-        let (mut types, mut is_reprepared) = (Vec::with_capacity(contexts.len()), false);
-        let mut bindings = Vec::new();
-        let mut bind = |at: usize, binding| {
-            bindings.resize(contexts.len(), ParameterBinding::AsPrepared);
-            bindings[at] = binding;
-        };
+        let mut checked = Vec::with_capacity(contexts.len());
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
-            let actual = ParameterType::of_value(&values[at], declared.get(at));
-            let (expected, derived) = match (*context, &values[at]) {
-                (ParameterContext::Derived(ParameterType::Year), Value::Int(0..)) => {
-                    types.push((at, Some(ParameterType::Int), ParameterType::Int));
-                    continue;
-                }
-                (ParameterContext::Derived(ParameterType::Bit), Value::Text(text))
-                    if matches!(text.parse(), Ok(..0_i64)) =>
-                {
-                    (ParameterType::Unsigned, Some(ParameterType::Unsigned))
-                }
-                (ParameterContext::Derived(ParameterType::Bit | ParameterType::Year), value) => {
-                    if actual == Some(ParameterType::Text) {
-                        let is_unsigned = value.text().trim().parse::<u64>().is_ok();
-                        let derived = if is_unsigned { ParameterType::Unsigned } else { ParameterType::Int };
-                        types.push((at, Some(derived), ParameterType::Text));
-                        continue;
-                    }
-                    (ParameterType::Unsigned, Some(ParameterType::Unsigned))
-                }
-                (ParameterContext::Derived(derived), _) => (derived, Some(derived)),
-                (ParameterContext::Pattern, Value::Text(pattern))
-                    if pattern.starts_with(is_like_prefix_char) && actual == Some(ParameterType::Text) =>
-                {
-                    bind(at, ParameterBinding::PrefixPattern);
-                    continue;
-                }
-                (ParameterContext::Pattern, _) => (ParameterType::Text, Some(ParameterType::Text)),
-                (ParameterContext::TypedByValue(expected), _) => (expected, None),
-                (ParameterContext::CountFrom(least), value) => {
-                    let is_exact = matches!(
-                        actual,
-                        Some(ParameterType::Int | ParameterType::Unsigned | ParameterType::Text)
-                    );
-                    match value.text().parse().ok().filter(|count| is_exact && *count >= least) {
-                        Some(count) => values.to_mut()[at] = Value::Int(count),
-                        None => bind(at, ParameterBinding::Invalid),
-                    }
-                    continue;
-                }
-                (ParameterContext::BitOrYear, Value::Text(text))
-                    if actual == Some(ParameterType::Decimal) =>
-                {
-                    if let Some(number) = round_to_integer(text) {
-                        values.to_mut()[at] = number;
-                    }
-                    continue;
-                }
-                (
-                    ParameterContext::Assigned(ParameterType::Int | ParameterType::Unsigned),
-                    Value::Int(_) | Value::UInt(_),
-                ) => continue,
-                (ParameterContext::Assigned(column), value) => {
-                    is_reprepared |= actual.is_some_and(|actual| !column.accepts_assigned(value, actual));
-                    continue;
-                }
-                (ParameterContext::AnyValue | ParameterContext::BitOrYear, _) => continue,
-            };
-            let Some(mut actual) = actual else { continue };
-            if let Some(converted) = self.interpret(&values[at], actual, expected) {
-                (values.to_mut()[at], actual) = converted;
+            let mut parameter = self.check(*context, &values[at], declared.get(at));
+            if let Some(value) = parameter.converted.take() {
+                values.to_mut()[at] = value;
             }
-            is_reprepared |= derived.is_some_and(|derived| !derived.accepts(actual));
-            types.push((at, derived, actual));
+            checked.push(parameter);
         }
-        for (at, derived, actual) in types {
-            let binding = match derived {
-                _ if is_reprepared => ParameterBinding::Retyped(actual),
-                _ if derived.unwrap_or_default() == actual => continue,
-                Some(derived) => match self.widen(&values[at], actual, derived) {
+        let is_reprepared = checked.iter().any(|parameter| parameter.is_mismatch);
+        let mut bindings = Vec::new();
+        for (at, parameter) in checked.iter().enumerate() {
+            let unchanged = match contexts[at] {
+                ParameterContext::Retained(ty) if !is_reprepared => ParameterBinding::Retyped(ty),
+                _ => ParameterBinding::AsPrepared,
+            };
+            let binding = match (parameter.binding, parameter.actual, parameter.derived) {
+                (Some(binding), ..) => binding,
+                (_, None, _) => unchanged,
+                (_, Some(actual), _) if is_reprepared => ParameterBinding::Retyped(actual),
+                (_, Some(actual), derived) if derived.unwrap_or_default() == actual => unchanged,
+                (_, Some(actual), None) => ParameterBinding::Retyped(actual),
+                (_, Some(actual), Some(derived)) => match self.widen(&values[at], actual, derived) {
                     Some(value) => {
                         values.to_mut()[at] = value;
-                        continue;
+                        unchanged
                     }
                     None if actual == ParameterType::Time => ParameterBinding::TimeWithoutDate,
                     None if derived.is_number() || derived.is_temporal() => ParameterBinding::CastTo(derived),
                     None => ParameterBinding::Retyped(actual),
                 },
-                None => ParameterBinding::Retyped(actual),
             };
-            bind(at, binding);
+            if binding != ParameterBinding::AsPrepared {
+                bindings.resize(contexts.len(), ParameterBinding::AsPrepared);
+                bindings[at] = binding;
+            }
         }
-        (values, bindings)
+        let new_types = is_reprepared.then(|| checked.iter().map(|parameter| parameter.actual).collect());
+        ResolvedParameters { values, bindings, new_types }
+    }
+
+    /// Checks one value against its context.
+    fn check(
+        self,
+        context: ParameterContext,
+        value: &Value,
+        declared: Option<&ParameterType>,
+    ) -> CheckedParameter {
+        use ParameterContext::{Derived, Pattern};
+        use ParameterType::{Bit, DateTime, Decimal, Int, Text, Unsigned, Year};
+        let actual = ParameterType::of_value(value, declared);
+        let plain = CheckedParameter { actual, ..CheckedParameter::default() };
+        let as_prepared =
+            |converted| CheckedParameter { converted, binding: Some(ParameterBinding::AsPrepared), ..plain };
+        let (expected, derived) = match (context, value) {
+            (Derived(Year), Value::Int(0..)) => (Int, Some(Int)),
+            (Derived(Bit), Value::Text(text)) if matches!(text.parse(), Ok(..0_i64)) => {
+                (Unsigned, Some(Unsigned))
+            }
+            (Derived(Bit | Year), Value::Text(text)) if actual == Some(Text) => {
+                (Text, Some(if text.trim().parse::<u64>().is_ok() { Unsigned } else { Int }))
+            }
+            (Derived(Bit | Year), _) => (Unsigned, Some(Unsigned)),
+            (Derived(derived) | ParameterContext::Retained(derived), _) => (derived, Some(derived)),
+            (ParameterContext::DateOrDateTime, _) => {
+                (DateTime, parse_partial_date(&value.text()).is_none().then_some(DateTime))
+            }
+            (Pattern, Value::Text(pattern))
+                if pattern.starts_with(is_like_prefix_char) && actual == Some(Text) =>
+            {
+                return CheckedParameter { binding: Some(ParameterBinding::PrefixPattern), ..plain };
+            }
+            (Pattern, _) => (Text, Some(Text)),
+            (ParameterContext::TypedByValue(expected), _) => (expected, None),
+            (ParameterContext::CountFrom(least), _) => {
+                let is_exact = matches!(actual, Some(Int | Unsigned | Text));
+                return match value.text().parse().ok().filter(|count| is_exact && *count >= least) {
+                    Some(count) => as_prepared(Some(Value::Int(count))),
+                    None => CheckedParameter { binding: Some(ParameterBinding::Invalid), ..plain },
+                };
+            }
+            (ParameterContext::BitOrYear, Value::Text(text)) if actual == Some(Decimal) => {
+                return as_prepared(round_to_integer(text));
+            }
+            (ParameterContext::AnyValue | ParameterContext::BitOrYear, _)
+            | (ParameterContext::Assigned(Int | Unsigned), Value::Int(_) | Value::UInt(_))
+            | (ParameterContext::Assigned(DateTime), _) => {
+                return as_prepared(None);
+            }
+            (ParameterContext::Assigned(ty) | ParameterContext::RetainedAssigned(ty), _) => {
+                let parsed =
+                    actual.filter(|actual| *actual == Text).and_then(|_| self.interpret(value, Text, ty));
+                let (parsed, parsed_type) = parsed.unzip();
+                let actual = parsed_type.or(actual);
+                // A numeric column converts the string itself, but a retained type need not be the column's.
+                let converted =
+                    parsed.filter(|_| ty.is_number() && context != ParameterContext::Assigned(ty));
+                return CheckedParameter {
+                    actual,
+                    is_mismatch: actual.is_some_and(|actual| !ty.accepts(actual)),
+                    ..as_prepared(converted)
+                };
+            }
+        };
+        let (converted, converted_type) =
+            actual.and_then(|actual| self.interpret(value, actual, expected)).unzip();
+        let actual = converted_type.or(actual);
+        let is_mismatch = derived.zip(actual).is_some_and(|(derived, actual)| !derived.accepts(actual));
+        CheckedParameter { converted, actual, derived, is_mismatch, binding: None }
     }
 
     /// Converts a value to the kind that its context expects, if that loses nothing. Decimals and times also get

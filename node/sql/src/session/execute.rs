@@ -23,7 +23,7 @@ use node_sql_types::types::Value;
 
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;
-use super::{PreparedStatementText, ResultSink, Session, StatementCompletion};
+use super::{PreparedStatement, ResultSink, Session, StatementCompletion};
 use crate::connection::BindValues;
 use crate::ddl::resolve_roles;
 use crate::diagnostics::get_diagnostics;
@@ -606,7 +606,7 @@ impl Session {
             return Err(SqlError::not_preparable());
         }
         self.context.session.lock().add_warnings(&plan.translated.warnings);
-        let prepared = PreparedStatementText { text: first.to_owned(), database: self.database() };
+        let prepared = PreparedStatement::new(first, self.database());
         self.named.insert(name.to_owned(), Arc::new(prepared));
         self.context.session.lock().unreported.other = true;
         Ok(())
@@ -626,18 +626,18 @@ impl Session {
             using.iter().map(|name| session.user_variable(name).cloned().unwrap_or(Value::Null)).collect()
         };
         self.with_default_database(&prepared.database, |session| {
-            session.run_named_statement_text(&prepared.text, &parameters, using, sink)
+            session.run_named_statement(&prepared, &parameters, using, sink)
         })
     }
 
-    fn run_named_statement_text(
+    fn run_named_statement(
         &mut self,
-        text: &str,
+        prepared: &PreparedStatement,
         parameters: &[Value],
         using: &[String],
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        let plan = self.plan(text)?;
+        let plan = self.plan(&prepared.text)?;
         if plan.translated.parameter_count != parameters.len() {
             return Err(SqlError::wrong_arguments("EXECUTE"));
         }
@@ -647,8 +647,13 @@ impl Session {
                 false => ParameterType::Text,
             };
         let declared_types: Vec<_> = using.iter().map(declared_type).collect();
-        let bound =
-            BindValues { names: using, parameters, declared_types: &declared_types, ..BindValues::default() };
-        self.run_with_retry(text, Some(bound), sink)
+        let bound = BindValues {
+            names: using,
+            parameters,
+            declared_types: &declared_types,
+            retained: Some(&prepared.retained),
+            ..BindValues::default()
+        };
+        self.run_with_retry(&prepared.text, Some(bound), sink)
     }
 }

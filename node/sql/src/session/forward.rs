@@ -307,6 +307,7 @@ impl Session {
             read_only: self.transaction.read_only,
             parameters: bound.parameters.len(),
             declared_types: bound.declared_types.to_vec(),
+            parameter_contexts: bound.forwarded_contexts.to_vec(),
             parameter_names: bound.names.to_vec(),
             variables: variables.into_iter().map(str::to_owned).collect(),
             carried,
@@ -455,6 +456,7 @@ impl ForwardedStatementHandler {
             names: &request.parameter_names,
             parameters: &values,
             declared_types: &request.declared_types,
+            forwarded_contexts: &request.parameter_contexts,
             ..BindValues::default()
         };
         let result = session.run(&request.sql, Some(bound), &mut ResponseChunkSink(send));

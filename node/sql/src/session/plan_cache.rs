@@ -33,7 +33,7 @@ pub(super) struct CachedPlan {
 /// The session and catalog state for which a plan is valid.
 pub(super) struct PlanCacheDependencies {
     /// The catalog version.
-    catalog: u64,
+    pub(super) catalog: u64,
     /// The account and the roles whose privileges were checked.
     account: AccountName,
     roles: Vec<AccountName>,

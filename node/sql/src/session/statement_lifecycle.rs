@@ -142,20 +142,28 @@ impl Session {
                 session.add_warnings(&plan.translated.warnings);
             }
         }
-        if self.should_forward(&plan.translated.statement)? {
-            return self.forward(sql, values, sink);
-        }
-        self.load_fault_rules(sql, &plan)?;
-        self.note_ddl_text(&plan.translated.statement, sql);
         let converter = {
             let variables = &self.context.session.lock().variables;
             ParameterConverter { zone: variables.zone(), charset: variables.charsets().0 }
         };
-        let (parameters, bindings) =
-            converter.resolve(&plan.translated.parameter_contexts, values.parameters, values.declared_types);
-        let values = BindValues { parameters: &parameters, ..values };
-        let typed = self.plan_for_parameter_types(sql, &plan, bindings)?;
-        self.execute_statement(&typed.as_deref().unwrap_or(&plan.translated).statement, values, sink)
+        let version = plan.validity.catalog;
+        let kept = values
+            .retained
+            .map_or_else(|| values.forwarded_contexts.to_vec(), |retained| retained.get(version));
+        let contexts = if kept.is_empty() { &plan.translated.parameter_contexts } else { &kept };
+        let resolved = converter.resolve(contexts, values.parameters, values.declared_types);
+        let typed = self.plan_for_parameter_types(sql, &plan, &resolved.bindings)?;
+        let typed = typed.as_deref().unwrap_or(&plan.translated);
+        if let (Some(retained), Some(types)) = (values.retained, &resolved.new_types) {
+            retained.set(&typed.parameter_contexts, types, version);
+        }
+        if self.should_forward(&plan.translated.statement)? {
+            return self.forward(sql, BindValues { forwarded_contexts: &kept, ..values }, sink);
+        }
+        self.load_fault_rules(sql, &plan)?;
+        self.note_ddl_text(&plan.translated.statement, sql);
+        let values = BindValues { parameters: &resolved.values, ..values };
+        self.execute_statement(&typed.statement, values, sink)
     }
 
     /// Returns a plan for parameters that do not have the types that PREPARE has derived.
@@ -163,7 +171,7 @@ impl Session {
         &self,
         sql: &str,
         plan: &CachedPlan,
-        bindings: Vec<ParameterBinding>,
+        bindings: &[ParameterBinding],
     ) -> SqlResult<Option<Arc<StatementPlan>>> {
         if bindings.is_empty() {
             return Ok(None);
@@ -175,9 +183,9 @@ impl Session {
             return Ok(Some(translated.clone()));
         }
         let translated = with_translate_context(&self.context, &self.schema_view(), |ctx| {
-            translate(sql, &TranslateContext { parameters: &bindings, ..*ctx })
+            translate(sql, &TranslateContext { parameters: bindings, ..*ctx })
         })?;
-        Ok(Some(last.insert((bindings, Arc::new(translated))).1.clone()))
+        Ok(Some(last.insert((bindings.to_vec(), Arc::new(translated))).1.clone()))
     }
 
     /// Waits until a statement can be retried.
