@@ -122,7 +122,7 @@ pub(crate) struct BindOutput {
     /// Whether a LIMIT clause has been bound.
     pub(crate) has_limit: bool,
     pub(crate) cacheable: bool,
-    /// The first string literal that was used as a number but is not a valid one.
+    /// The first string literal that a condition compares with a numeric column, but that is not a number.
     pub(crate) invalid_number: Option<String>,
     /// For EXPLAIN: the tables bound so far.
     pub(crate) explain_tables: Option<Vec<ExplainTable>>,
@@ -266,19 +266,30 @@ impl<'a> Binder<'a> {
         format!("{prefix}{}", self.next_alias - 1)
     }
 
+    /// Evaluates the SQL of an expression that is built only from literals. Returns `None` if that fails.
+    pub(crate) fn evaluate_constant(&self, constant: &Sql) -> Option<Value> {
+        let rendered = sql!("SELECT {}", constant).render(usize::MAX);
+        let value = |bind| match bind {
+            BindParameterSource::Constant(value) => Some(value),
+            _ => None,
+        };
+        let binds: Vec<Value> = rendered.binds.into_iter().map(value).collect::<Option<_>>()?;
+        (self.ctx.eval_constant)(&rendered.text, &binds)
+    }
+
+    /// Returns the value of a constant expression as an integer.
+    pub(crate) fn fold_integer(&self, value: &TypedExpr) -> Option<i64> {
+        value.integer_literal().or_else(|| {
+            value.constant.then(|| self.evaluate_constant(&value.as_bitwise_operand()))??.text().parse().ok()
+        })
+    }
+
     /// Folds a constant string expression into a literal, because MySQL evaluates it before execution.
     pub(crate) fn fold_string_constant(&self, value: &TypedExpr) -> TypedExpr {
         if !value.constant || value.is_literal() || type_class(&value.ty) != TypeClass::Text {
             return value.clone();
         }
-        let rendered = sql!("SELECT {}", value.sql()).render(usize::MAX);
-        let constant = |bind| match bind {
-            BindParameterSource::Constant(value) => value,
-            _ => Value::Null,
-        };
-        let binds: Vec<Value> = rendered.binds.into_iter().map(constant).collect();
-        let Some(folded @ (Value::Text(_) | Value::Null)) = (self.ctx.eval_constant)(&rendered.text, &binds)
-        else {
+        let Some(folded @ (Value::Text(_) | Value::Null)) = self.evaluate_constant(&value.sql()) else {
             return value.clone();
         };
         let mut literal =
@@ -296,9 +307,7 @@ impl<'a> Binder<'a> {
     /// the plan.
     pub(crate) fn finish_query(&mut self, sql: &Sql, columns: Vec<ColumnMeta>) -> Query {
         let rendered = sql.render(MAX_SQLITE_PARAMETERS);
-        if let Some(text) = rendered.invalid_number {
-            self.output.invalid_number.get_or_insert_with(|| text.to_string());
-        }
+
         let (tables, locking) = (std::mem::take(&mut self.output.tables), self.output.locking);
         Query {
             sql: rendered.text,

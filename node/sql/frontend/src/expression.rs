@@ -2,6 +2,7 @@
 
 pub(crate) mod aggregates;
 mod array_index_hints;
+mod binary_strings;
 mod casts;
 pub(crate) mod coerce;
 pub(crate) mod collations;
@@ -127,7 +128,8 @@ impl Binder<'_> {
             }
             ExprKind::Bytes(bytes) => {
                 let ty = ColumnType::VarBinary(bytes.len() as u32);
-                Ok(TypedExpr::literal(Value::Bytes(bytes.clone()), ty))
+                Ok(TypedExpr::literal(Value::Bytes(bytes.clone()), ty)
+                    .with_coercibility(Coercibility::Coercible))
             }
             ExprKind::Temporal(ty, text) => {
                 let local = self.shift_to_session_time_zone(text);
@@ -334,9 +336,9 @@ impl Binder<'_> {
                 collation: assigned.collation.unwrap_or(self.input.collation),
             },
         });
-        // A variable that has never held a string cannot conflict with a column's collation.
-        let is_unset = value.is_none_or(Value::is_null) && assigned.collation.is_none();
-        TypedExpr::new(sql, ty).with_coercibility(if is_unset {
+        // A date, or a variable that has never held a string, cannot conflict with a column's collation.
+        let has_no_collation = assigned.collation.is_none() && !matches!(value, Some(Value::Bytes(_)));
+        TypedExpr::new(sql, ty).with_coercibility(if has_no_collation {
             Coercibility::Coercible
         } else {
             Coercibility::Implicit

@@ -90,6 +90,8 @@ pub(crate) struct UnaggregatedColumnUse {
     pub(crate) item_number: usize,
     /// Whether the reference is inside a subquery of that clause.
     pub(crate) in_subquery: bool,
+    /// Whether the column is inside ANY_VALUE().
+    pub(crate) is_any_value: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -296,6 +298,7 @@ impl Scope {
                 clause: self.clause,
                 item_number: self.item_number,
                 in_subquery,
+                is_any_value: false,
             });
         }
     }

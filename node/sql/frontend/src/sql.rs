@@ -32,9 +32,7 @@ enum SqlPart {
     /// ` COLLATE name`
     Collate(&'static str),
     Bind(Arc<BindParameterSource>),
-    /// A marker that renders nothing. It records a string literal that is used as a number but is not a valid
-    /// one.
-    InvalidNumber(Arc<str>),
+
     Sql(Sql),
     /// A numbered expression that has side effects or a new value each time, so that a copy of it is not equivalent.
     Volatile(usize, Sql),
@@ -125,12 +123,7 @@ impl Sql {
         }
         .finish()
     }
-    /// Records in the fragment that the string literal `text` is used as a number but is not a valid one.
-    pub(crate) fn mark_invalid_numeric_literal(self, text: &str) -> Self {
-        let mut tree = SqlTree { parts: vec![SqlPart::InvalidNumber(text.into())], ..SqlTree::default() };
-        tree.push_sql(self);
-        tree.finish()
-    }
+
     pub(crate) fn join(parts: impl IntoIterator<Item = Self>, separator: &'static str) -> Self {
         let mut tree = SqlTree::default();
         for (n, part) in parts.into_iter().enumerate() {
@@ -231,8 +224,6 @@ impl Sql {
 pub(crate) struct RenderedSql {
     pub(crate) text: String,
     pub(crate) binds: Vec<BindParameterSource>,
-    /// The first string literal that is used as a number but is not a valid one.
-    pub(crate) invalid_number: Option<Arc<str>>,
 }
 
 #[derive(Default)]
@@ -256,9 +247,7 @@ impl SqlRenderer {
                     self.output.text.push_str(name);
                 }
                 SqlPart::Bind(bind) => self.write_bind(bind),
-                SqlPart::InvalidNumber(text) => {
-                    self.output.invalid_number.get_or_insert_with(|| text.clone());
-                }
+
                 SqlPart::Sql(sql) | SqlPart::Volatile(_, sql) => self.write_sql(sql),
             }
         }

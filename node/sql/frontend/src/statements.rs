@@ -37,7 +37,7 @@ fn select_without_from(items: &[SelectListItem]) -> AstQuery {
 }
 
 impl Binder<'_> {
-    /// In strict mode, rejects DML that uses an invalid numeric literal such as `'1bad'` as a number.
+    /// In strict mode, rejects DML with a condition such as `id = '1bad'`, even if no row is read.
     fn check_invalid_numbers(&self, planned: Statement, ignore: bool) -> SqlResult<Statement> {
         let invalid =
             self.output.invalid_number.as_ref().filter(|_| !ignore && self.ctx.session.variables.is_strict());

@@ -113,6 +113,11 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             None => big_decimal_arg(args, 0)?.rounded(scale).to_value(),
         }
     }),
+    // MySQL gives a number of seconds a fraction only if it is not zero.
+    ("dec_seconds", |args, _| {
+        let text = args.text(0)?;
+        Ok(text.trim_end_matches('0').strip_suffix('.').unwrap_or(&text).into())
+    }),
     // Replaces a negative decimal by -1, which an unsigned column rejects.
     ("for_unsigned", |args, _| {
         Ok(if number(args, 0)?.to_f64() < 0.0 { "-1".into() } else { args.get(0).to_value() })

@@ -2,7 +2,7 @@
 
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::charset::{Charset, replace_unrepresentable};
+use node_sql_types::charset::{Charset, decode_exactly, replace_unrepresentable};
 use node_sql_types::collation::{Collation, CollationRule, compare, comparison_by_sqlite_name, push_weights};
 use node_sql_types::error::SqlError;
 use node_sql_types::like::like_matches_cancellable;
@@ -148,6 +148,9 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     }),
     // `bytes_in(charset, text)`: encodes a string in a character set.
     ("bytes_in", |args, _| {
+        if let Cell::Bytes(bytes) = args.get(1) {
+            return Ok(Value::Bytes(bytes.to_vec()));
+        }
         let text = args.text(1)?;
         let charset = Charset::by_name(&args.text(0)?);
         Ok(Value::Bytes(charset.map_or_else(|| text.as_bytes().to_vec(), |c| c.encode(&text).into_owned())))
@@ -158,6 +161,17 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let Some((end, _)) = text.char_indices().nth(length) else { return Ok(text.into_owned().into()) };
         warn_truncated(ctx, &format!("CHAR({length})"), &text);
         Ok(text[..end].into())
+    }),
+    ("decode_if_valid", |args, _| {
+        let bytes = args.bytes(1)?;
+        Ok(decode_exactly(&args.text(0)?, &bytes).map_or_else(|| Value::Bytes(bytes.to_vec()), Value::Text))
+    }),
+    ("decode_or_fail", |args, _| {
+        let (charset, bytes) = (args.text(0)?, args.bytes(1)?);
+        let shown = || bytes[..bytes.len().min(6)].escape_ascii();
+        Ok(decode_exactly(&charset, &bytes)
+            .ok_or_else(|| SqlError::cannot_convert_string(shown(), &charset))?
+            .into())
     }),
     ("distinct_key", distinct_key),
     ("find_in_set", find_in_set),

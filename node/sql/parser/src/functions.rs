@@ -64,7 +64,7 @@ impl AggregateOrWindowKind {
         match name {
             "count" | "sum" | "avg" | "min" | "max" | "group_concat" | "bit_and" | "bit_or" | "bit_xor"
             | "std" | "stddev" | "stddev_pop" | "stddev_samp" | "variance" | "var_pop" | "var_samp"
-            | "any_value" | "json_arrayagg" | "json_objectagg" => Some(Self::Aggregate),
+            | "json_arrayagg" | "json_objectagg" => Some(Self::Aggregate),
             "row_number" | "rank" | "dense_rank" | "lag" | "lead" | "ntile" | "first_value"
             | "last_value" | "nth_value" | "percent_rank" | "cume_dist" => Some(Self::Window),
             _ => None,

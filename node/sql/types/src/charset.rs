@@ -188,6 +188,14 @@ impl Charset {
     }
 }
 
+/// Decodes bytes, or returns `None` if they are invalid in the character set.
+pub fn decode_exactly(charset: &str, bytes: &[u8]) -> Option<String> {
+    let Some(charset) = Charset::for_results(charset) else { return String::from_utf8(bytes.to_vec()).ok() };
+    let text = charset.decode(bytes);
+    // UTF-16 and UTF-32 are padded with leading zeros.
+    charset.encode(&text).strip_suffix(bytes)?.iter().all(|byte| *byte == 0).then(|| text.to_string())
+}
+
 /// Returns whether clients may send statements in this character set.
 pub fn is_valid_client_charset(charset: &str) -> bool {
     !matches!(

@@ -7,6 +7,7 @@ use node_sql_catalog::column_conversion::{implicit_default, u64_from_be_bytes};
 use node_sql_functions::json_conversion_kind;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
+use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
 use node_sql_types::types::{ColumnType, Value};
@@ -221,8 +222,10 @@ impl TypedExpr {
                 let sql = sql!("({}||{})", quote_text(json::INTERNAL_JSON_PREFIX), value.as_document());
                 value.with_sql(sql)
             }
-            // A binary string gets the bytes of a column in its own character set.
-            (TypeClass::Text, TypeClass::Blob) if value.is_column() => {
+            // A binary string gets the bytes of a column, or of an expression on one, in its own character set.
+            (TypeClass::Text, TypeClass::Blob)
+                if value.is_column() || value.coercibility <= Coercibility::Implicit =>
+            {
                 Self::new(value.coerce_to(ty), ty.clone())
             }
             // TEXT and BLOB columns get the bytes of a BIT value; shorter string types get its decimal

@@ -7,6 +7,7 @@ use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
 
+use super::binary_strings::unify_charsets;
 use super::functions::argument_count_error;
 use super::functions::json::with_text_keys;
 use super::type_rules::{
@@ -24,13 +25,18 @@ pub(crate) fn has_aggregate(expr: &Expr) -> bool {
     expr.contains_call(|call| call.over.is_none() && is_aggregate_or_window(call))
 }
 
+/// Returns whether an expression has a column, an aggregate or a subquery.
+pub(crate) fn reads_rows(expr: &Expr) -> bool {
+    has_aggregate(expr) || expr.contains(|part| part.column_name().is_some() || part.subquery().is_some())
+}
+
 /// Returns whether an expression calls an aggregate or window function, ignoring its subqueries.
 pub(crate) fn has_aggregate_or_window(expr: &Expr) -> bool {
     expr.contains_call(is_aggregate_or_window)
 }
 
 fn is_aggregate_or_window(call: &FunctionCall) -> bool {
-    AggregateOrWindowKind::by_name(&call.name).is_some() && call.name != "any_value"
+    AggregateOrWindowKind::by_name(&call.name).is_some()
 }
 
 /// Returns the result type of a window function over `ty`: INT widens to BIGINT, and smaller integers to INT.
@@ -145,7 +151,7 @@ impl Binder<'_> {
             return Err(SqlError::misused_aggregate());
         }
         scope.column_uses.truncate(use_counts[at]);
-        scope.has_aggregates |= call.name != "any_value";
+        scope.has_aggregates = true;
         // Wrap an outer query's aggregate in a subquery, because SQLite then accepts it even in clauses that
         // allow no aggregates.
         Ok(if at < here { wrap_in_subquery(value, "") } else { value })
@@ -239,7 +245,7 @@ impl Binder<'_> {
         }
         // DISTINCT does not affect the result of MIN or MAX.
         let distinct = call.distinct && !(over.is_some() && matches!(call.name.as_str(), "min" | "max"));
-        if over.is_some() && (distinct || matches!(call.name.as_str(), "group_concat" | "any_value")) {
+        if over.is_some() && (distinct || call.name == "group_concat") {
             return Err(match distinct {
                 true => SqlError::unsupported("<window function>(DISTINCT ..)"),
                 false => SqlError::unsupported(format!("{} as window function", call.name)),
@@ -262,15 +268,7 @@ impl Binder<'_> {
                 TypedExpr::new(sql!("count({}{}){}", distinct, operand, over), ColumnType::BIGINT).not_null()
             }
             "sum" | "avg" => self.bind_sum_or_avg(call, first, over),
-            // ANY_VALUE is not a real aggregate: without GROUP BY it returns each row's value.
-            "any_value" => match first.ty {
-                ColumnType::Bit(_) => TypedExpr::new(first.sql(), ColumnType::BIGINT_UNSIGNED),
-                ColumnType::Enum { .. } | ColumnType::Set { .. } => {
-                    TypedExpr::new(first.as_string(), returned_argument_type(&first.ty))
-                        .with_coercibility(first.coercibility)
-                }
-                _ => first.clone(),
-            },
+
             "min" | "max" => self.bind_min_max(call, first, over)?,
             "group_concat" => self.bind_group_concat(call, args)?,
             "bit_and" | "bit_or" | "bit_xor"
@@ -356,7 +354,10 @@ impl Binder<'_> {
             return sql!("{}{}", only.sql(), suffix);
         }
         // COUNT with several arguments combines them into one key, which is NULL if any argument is NULL.
-        let part = |arg: &TypedExpr| sql!("{},'{}'", arg.sql(), arg.ty.sqlite_collation());
+        let part = |arg: &TypedExpr| match arg.ty {
+            ColumnType::Json => sql!("{},'BINARY'", arg.json_sort_key()),
+            _ => sql!("{},'{}'", arg.sql(), arg.ty.sqlite_collation()),
+        };
         sql!("distinct_key({})", Sql::join(args.iter().map(part), ","))
     }
 
@@ -413,7 +414,8 @@ impl Binder<'_> {
             }
             _ => arg.bit_as_bytes(),
         };
-        let args: Vec<TypedExpr> = args.iter().map(in_bytes).collect();
+        let mut args: Vec<TypedExpr> = args.iter().map(in_bytes).collect();
+        unify_charsets(&mut args);
         // MySQL first writes a non-constant IF or CASE result to a temporary table, so it gets the scale of its
         // type instead of that of the selected branch.
         let text = |arg: &TypedExpr| {
@@ -449,9 +451,7 @@ impl Binder<'_> {
         let length = u32::try_from(max_length).unwrap_or(u32::MAX);
         let collation = self.common_collation(&args);
         let kind = LobKind::for_length(u64::from(length) * u64::from(collation.max_char_bytes()));
-        let is_binary =
-            |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Blob && !arg.is_derived_from_null();
-        if args.iter().any(is_binary) {
+        if args.iter().any(TypedExpr::is_binary_string) {
             let kind = LobKind::for_length(length.into()).max(LobKind::Normal);
             return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), ColumnType::Blob(kind)));
         }

@@ -55,6 +55,17 @@ impl TypedExpr {
         result
     }
 
+    /// In the result of converting `source`, replaces the characters that the new character set lacks with `?`.
+    fn restricted_to_charset(self, source: &Self) -> Self {
+        match [&source.ty, &self.ty].map(|ty| Some(ty.text_collation()?.info().charset)) {
+            [Some(from), Some(to)] if from != to && to != "utf8mb4" => {
+                let fitted = sql!("fitted('{}',{})", to, self.sql());
+                self.with_sql(fitted)
+            }
+            _ => self,
+        }
+    }
+
     fn cast_sql(&self, ty: &ColumnType) -> Sql {
         let from = type_class(&self.ty);
 
@@ -147,7 +158,7 @@ impl Binder<'_> {
             );
             return Ok(TypedExpr::new(text, varchar(26, self.input.collation)).cast(ty));
         }
-        let cast = value.cast(ty);
+        let cast = value.cast(ty).restricted_to_charset(&value);
         if type_class(ty) == TypeClass::Double {
             self.keep_bound_dates(inner);
             // Unlike other floating-point numbers, the result is truncated where an integer is needed.
@@ -196,15 +207,7 @@ impl Binder<'_> {
             return Ok(TypedExpr::new(text, ty).with_coercibility(Coercibility::Implicit));
         }
         let text = value.cast(&varchar(max_char_length(&value.ty).max(16_384), collation));
-        let own = value.collation().map(|own| own.info().charset);
-        let text = match own.is_none_or(|own| own == charset) || charset == "utf8mb4" {
-            true => text,
-            false => {
-                let fitted = sql!("fitted('{}',{})", charset, text.sql());
-                text.with_sql(fitted)
-            }
-        };
-        Ok(TypedExpr { ty, ..text })
+        Ok(TypedExpr { ty, ..text.restricted_to_charset(&value) })
     }
 
     /// Binds `_charset'…'`, which interprets the literal's bytes in that character set.
@@ -218,13 +221,8 @@ impl Binder<'_> {
         if collation == Collation::binary() {
             // Unlike a hexadecimal literal, the result cannot be used as a number.
             let ty = ColumnType::VarBinary(bytes.len() as u32);
-            let is_text = str::from_utf8(&bytes).is_ok();
-            let mut value =
-                TypedExpr::new(TypedExpr::literal(Value::Bytes(bytes), ty.clone()).sql(), ty).not_null();
-            if is_text {
-                value.coercibility = Coercibility::Coercible;
-            }
-            return Ok(value);
+            let value = TypedExpr::new(TypedExpr::literal(Value::Bytes(bytes), ty.clone()).sql(), ty);
+            return Ok(value.not_null().with_coercibility(Coercibility::Coercible));
         }
         let text = match Charset::by_name(collation.info().charset) {
             Some(charset) => charset.decode(&bytes).into_owned(),

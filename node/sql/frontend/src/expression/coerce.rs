@@ -237,14 +237,7 @@ impl TypedExpr {
                 );
                 let ignored_suffix =
                     if quiet { ",'all'" } else { numeric_suffix_tolerance(ty, self.is_table_column()) };
-                let number = sql!("{}({}{})", sql_function, sql, ignored_suffix);
-                let number = match self.string_literal() {
-                    // An invalid numeric literal warns when it is evaluated, and is an error in DML under
-                    // strict mode.
-                    Some(text) => number.mark_invalid_numeric_literal(text),
-                    None => number,
-                };
-                Self::new(number, ColumnType::DOUBLE)
+                Self::new(sql!("{}({}{})", sql_function, sql, ignored_suffix), ColumnType::DOUBLE)
             }
         }
     }
@@ -436,7 +429,11 @@ impl TypedExpr {
             (TypeClass::Decimal, TypeClass::Text) => self.sql_with_branch_scale(),
             (TypeClass::Int, TypeClass::Text) => sql!("CAST({} AS TEXT)", self.sql()),
             (TypeClass::Double, TypeClass::Text) => sql!("my_text({})", self.as_string()),
-            (TypeClass::Blob, TypeClass::Text) => sql!("my_text({})", self.sql()),
+            (TypeClass::Blob, TypeClass::Text) => sql!(
+                "decode_if_valid('{}',{})",
+                ty.collation().unwrap_or_default().info().charset,
+                self.sql()
+            ),
             (from, TypeClass::Blob) if from != TypeClass::Blob => sql!("my_bytes({})", self.as_bytes()),
             (TypeClass::Date | TypeClass::Time, TypeClass::DateTime) => {
                 sql!("to_datetime({},{})", self.as_date(), fsp(ty))

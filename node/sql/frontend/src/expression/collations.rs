@@ -8,6 +8,7 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
+use super::binary_strings::binary_coercibility;
 use super::type_rules::{TypeClass, type_class, varchar};
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
@@ -78,10 +79,7 @@ pub(crate) fn illegal_mix_error(operands: &[impl Borrow<TypedExpr>], operation: 
         let derived = match (DerivedCollation::from_expr(operand), type_class(&operand.ty)) {
             (Some(derived), _) => derived,
             (None, TypeClass::Null) => return "(binary,IGNORABLE)".to_owned(),
-            (None, TypeClass::Blob) if operand.is_derived_from_null() => {
-                return "(binary,IGNORABLE)".to_owned();
-            }
-            (None, TypeClass::Blob) => return "(binary,IMPLICIT)".to_owned(),
+            (None, TypeClass::Blob) => return format!("(binary,{})", operand.coercibility.name()),
             (None, _) => return "(latin1_swedish_ci,NUMERIC)".to_owned(),
         };
         format!("({},{})", derived.collation.name(), derived.coercibility.name())
@@ -103,7 +101,12 @@ impl TypedExpr {
             .map(Borrow::<Self>::borrow)
             .filter_map(DerivedCollation::from_expr)
             .reduce(|one, other| one.combine(other).unwrap_or(one));
-        self.with_coercibility(derived.map_or(Coercibility::Coercible, |derived| derived.coercibility))
+        let lowest = derived
+            .map(|derived| derived.coercibility)
+            .into_iter()
+            .chain(binary_coercibility(operands))
+            .min();
+        self.with_coercibility(lowest.unwrap_or(Coercibility::Coercible))
     }
 }
 

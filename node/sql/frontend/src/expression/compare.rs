@@ -13,7 +13,8 @@ use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
 
-use super::aggregates::has_aggregate;
+use super::aggregates::reads_rows;
+use super::binary_strings::{overriding_collation, unify_charsets};
 use super::collations::illegal_mix_error;
 use super::json_values::booleans_as_json;
 use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
@@ -86,6 +87,8 @@ impl Binder<'_> {
             _ if l.is_number() && r.is_number() => Ok(self.compare_numbers(left, right)),
             _ if l.is_temporal() || r.is_temporal() => self.compare_temporal(left, right),
             _ => {
+                self.record_invalid_number(left, right);
+                self.record_invalid_number(right, left);
                 let (left, right) =
                     (numbers::as_numeric_operand(left, right), numbers::as_numeric_operand(right, left));
                 Ok(self.compare_numbers(&left, &right))
@@ -96,7 +99,7 @@ impl Binder<'_> {
     /// Converts `value` to the type that MySQL gives it when it is compared with `other`. Returns `None` if
     /// no conversion is needed.
     fn convert_for_comparison_with(&self, value: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
-        if let Some(text) = binary_literal_as_string(value, other) {
+        if let Some(text) = value.decoded_for(other) {
             return Some(text);
         }
         if value.is_derived_from_null() {
@@ -219,12 +222,7 @@ impl Binder<'_> {
         {
             return;
         }
-        let reads_rows = |expr: &Expr| {
-            has_aggregate(expr)
-                || expr.contains(|part| {
-                    matches!(part.kind, ExprKind::Column { .. }) || part.subquery().is_some()
-                })
-        };
+
         let (varying, constant): (Vec<_>, Vec<_>) =
             operands.iter_mut().zip(written).partition(|(_, expr)| reads_rows(expr));
         for (operand, _) in
@@ -245,12 +243,10 @@ impl Binder<'_> {
                 value.node = TypedExprKind::StringWithNumber(value.sql(), Box::new(value.as_number()));
             }
         }
-        if let [first, others @ ..] = all {
-            for other in others {
-                if let Some(text) = binary_literal_as_string(other, first) {
-                    *other = text;
-                }
-            }
+        if overriding_collation(all).is_some()
+            && !all.iter().any(|value| type_class(&value.ty).is_number() || value.ty == ColumnType::Json)
+        {
+            unify_charsets(all);
         }
         if operation != "between" {
             all.iter_mut().for_each(treat_year_as_integer);
@@ -331,30 +327,6 @@ fn as_blob(value: &TypedExpr) -> Sql {
         (TypeClass::Blob, _) => value.sql(),
         _ => sql!("my_bytes({})", value.as_bytes()),
     }
-}
-
-fn is_binary_literal(value: &TypedExpr) -> bool {
-    value.is_bytes_literal()
-        || type_class(&value.ty) == TypeClass::Blob && value.coercibility == Coercibility::Coercible
-}
-
-/// Converts a hexadecimal or `_binary` literal to a string when it is compared with a string column.
-fn binary_literal_as_string(literal: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
-    if !is_binary_literal(literal)
-        || type_class(&other.ty) != TypeClass::Text
-        || other.coercibility > Coercibility::Implicit
-    {
-        return None;
-    }
-    let collation = other.collation()?;
-    let (charset, ty) = (collation.info().charset, varchar(literal.max_chars(), collation));
-    Some(match literal.literal_value() {
-        Some(Value::Bytes(bytes)) if charset.starts_with("utf8") => {
-            TypedExpr::literal(Value::Text(String::from_utf8(bytes.clone()).ok()?), ty)
-        }
-        // Invalid bytes stay a blob, which equals no string.
-        _ => TypedExpr::new(sql!("ifnull(text_in('{}',{}),{})", charset, literal.sql(), literal.sql()), ty),
-    })
 }
 
 /// Joins conditions with AND or OR. Long lists form a balanced tree, because SQLite limits expression depth.

@@ -11,6 +11,7 @@ mod strings;
 mod temporal;
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use node_sql_functions::{
@@ -24,6 +25,7 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, GeometryKind, LobKind};
 
+use super::binary_strings::{adopt_charset, unify_charsets};
 use super::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
@@ -183,8 +185,13 @@ fn is_number_or_temporal(value: &TypedExpr) -> bool {
     type_class(&value.ty).is_number() || type_class(&value.ty).is_temporal()
 }
 
-fn is_binary(value: &TypedExpr) -> bool {
-    type_class(&value.ty) == TypeClass::Blob && !value.is_derived_from_null()
+/// Returns the positions of the arguments from which a string result takes its collation.
+fn collation_sources(signature: &Signature, count: usize) -> Range<usize> {
+    match signature.return_type {
+        _ if signature.any_binary => usize::from(signature.arg_types(0) == ArgType::Integer)..count,
+        ReturnType::SameAsInput => 0..1,
+        _ => 0..count,
+    }
 }
 
 /// Builds a call of an internal SQL function. Arguments beyond SQLite's limit are packed into
@@ -329,7 +336,7 @@ impl Binder<'_> {
                 return Ok(value);
             }
             let integer = TypedExpr::new(value.as_bitwise_operand(), ColumnType::BIGINT);
-            Ok(TypedExpr { nullable: value.nullable, ..integer })
+            Ok(TypedExpr { nullable: value.nullable, constant: value.constant, ..integer })
         };
         call.args.iter().enumerate().map(bind).collect()
     }
@@ -350,8 +357,11 @@ impl Binder<'_> {
                 *arg = arg.bit_as_bytes();
             }
         }
-        if signature.binary_follows_first_arg && !is_binary(&args[0]) {
-            self.convert_binary_arguments(&mut args);
+        let sources = collation_sources(signature, args.len());
+        if signature.binary_follows_first_arg {
+            adopt_charset(&mut args, 0, self.input.collation);
+        } else if signature.any_binary {
+            unify_charsets(&mut args[sources]);
         }
         let form =
             |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call.args.get(at));
@@ -359,25 +369,10 @@ impl Binder<'_> {
         Ok(self.typed_call_result(signature, sql, &args))
     }
 
-    /// Converts binary string arguments to strings in the connection's character set.
-    fn convert_binary_arguments(&self, args: &mut [TypedExpr]) {
-        for arg in args.iter_mut().filter(|arg| is_binary(arg)) {
-            *arg = TypedExpr::new(
-                sql!("my_text({})", arg.sql()),
-                varchar(max_char_length(&arg.ty), self.input.collation),
-            );
-        }
-    }
-
     /// Builds the typed expression of a function call from its SQL and the result type that its signature
     /// declares.
     fn typed_call_result(&self, signature: &Signature, sql: Sql, args: &[TypedExpr]) -> TypedExpr {
-        let binary = if signature.any_binary {
-            args.iter().any(is_binary)
-        } else {
-            args.first().is_some_and(is_binary)
-        };
-        let collation_sources = if signature.binary_follows_first_arg { &args[..1] } else { args };
+        let sources = &args[collation_sources(signature, args.len())];
         let length = || match signature.metadata.length {
             _ if signature.max_chars.is_some() => signature.max_chars,
             MaxResultLength::TextFn(length) => {
@@ -394,13 +389,15 @@ impl Binder<'_> {
             ReturnType::Unsigned => TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED),
             ReturnType::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
             ReturnType::Text => TypedExpr::new(sql, text(self.input.collation)),
-            ReturnType::SameAsInput if binary => {
+            ReturnType::SameAsInput if sources.iter().any(TypedExpr::is_binary_string) => {
                 TypedExpr::new(sql!("CAST({} AS BLOB)", sql), text(Collation::binary()))
+                    .with_combined_coercibility(sources)
             }
             ReturnType::SameAsInput | ReturnType::DerivedText => {
-                self.derive_string_result(sql, length().unwrap_or(u32::MAX / 4), collation_sources)
+                self.derive_string_result(sql, length().unwrap_or(u32::MAX / 4), sources)
             }
-            ReturnType::Blob => TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)),
+            ReturnType::Blob => TypedExpr::new(sql, ColumnType::Blob(LobKind::Long))
+                .with_coercibility(Coercibility::Coercible),
             ReturnType::Date => TypedExpr::new(sql, ColumnType::Date),
             ReturnType::JsonDocument => TypedExpr::new(sql, ColumnType::Json),
             ReturnType::Geometry(kind) => TypedExpr::new(sql, ColumnType::Geometry { kind, srid: None }),
@@ -500,7 +497,7 @@ impl Binder<'_> {
             true => sql!("call_function({})", list),
             false => self.call_for_each_row(sql!("call_function({})", list)),
         };
-        let mut result = TypedExpr::new(sql, ty.clone());
+        let mut result = TypedExpr::new(sql, ty.clone()).with_coercibility(Coercibility::Coercible);
         (result.length, result.stored_type) = (Some(max_char_length(&ty)), Some(ty));
         Ok(result)
     }

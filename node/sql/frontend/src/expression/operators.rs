@@ -8,6 +8,7 @@ use node_sql_types::types::{ColumnType, IntKind, Value};
 
 use super::super::binder::Binder;
 use super::super::sql::{Sql, sql};
+use super::result_types::is_constant;
 use super::type_rules::{
     TypeClass, arithmetic_result_type, decimal, double_with_scale, fixed_scale, max_char_length,
     operand_precision_and_scale, type_class,
@@ -132,12 +133,28 @@ impl Binder<'_> {
         Ok(TypedExpr::new(sql, ty).with_scale_of(&[positive]))
     }
 
+    fn is_always_true(&self, condition: &Expr, sql: &Sql) -> bool {
+        !condition.contains(|part| !is_constant(part, &[]))
+            && !sql.is_volatile()
+            && self.evaluate_constant(sql) == Some(Value::Int(1))
+    }
+
     pub(super) fn bind_binary_op(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> SqlResult<TypedExpr> {
         if op.is_comparison() {
             return self.bind_comparison(op, left, right);
         }
         if op.is_logical() {
+            let was_valid = self.output.invalid_number.is_none();
             let (l, r) = (self.bind_condition(left)?, self.bind_condition(right)?);
+            if was_valid
+                && self.output.invalid_number.is_some()
+                && op == BinaryOp::Or
+                && (self.is_always_true(left, &l) || self.is_always_true(right, &r))
+            {
+                // MySQL removes the other operand of an optional filter, as in `'all' = 'all' OR id = 'all'`.
+                self.output.invalid_number = None;
+                return Ok(TypedExpr::new(Sql::from(1), ColumnType::BIGINT));
+            }
             let sql = match op {
                 BinaryOp::And => sql!("({} AND {})", l, r),
                 BinaryOp::Or => sql!("({} OR {})", l, r),
@@ -152,15 +169,7 @@ impl Binder<'_> {
             | BinaryOp::BitXor
             | BinaryOp::ShiftLeft
             | BinaryOp::ShiftRight => Ok(bit_operation(op, &l, &r)),
-            BinaryOp::Concat => {
-                self.require_common_collation(&[&l, &r], "concat", false)?;
-                let length = l.max_chars().saturating_add(r.max_chars());
-                Ok(self.derive_string_result(
-                    sql!("my_concat({},{})", l.as_string(), r.as_string()),
-                    length,
-                    &[&l, &r],
-                ))
-            }
+            BinaryOp::Concat => self.concatenate(&[l, r]),
             _ => self.bind_arithmetic(op, &l, &r),
         }
     }

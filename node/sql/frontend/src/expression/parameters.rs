@@ -73,7 +73,7 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
             // Only the first two arguments can supply a type, so `LEAST(?, ?, n)` compares strings.
             "greatest" | "least" => {
                 let later = call.args.iter().skip(2).filter(|arg| {
-                    innermost_type_sources(arg).iter().all(|source| matches!(source.kind, ExprKind::Param(_)))
+                    innermost_type_sources(arg).all(|source| matches!(source.kind, ExprKind::Param(_)))
                 });
                 (call.args.iter().take(2).chain(later).collect(), ParameterType::Text)
             }
@@ -86,15 +86,15 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
 }
 
 /// Returns the innermost operands from which an expression takes its type.
-fn innermost_type_sources(expr: &Expr) -> Vec<&Expr> {
-    let (mut pending, mut sources) = (vec![expr], Vec::new());
-    while let Some(next) = pending.pop() {
-        match type_sources(next) {
-            Some((operands, _)) => pending.extend(operands),
-            None => sources.push(next),
+fn innermost_type_sources(expr: &Expr) -> impl Iterator<Item = &Expr> {
+    let mut pending = vec![expr];
+    std::iter::from_fn(move || {
+        loop {
+            let next = pending.pop()?;
+            let Some((operands, _)) = type_sources(next) else { return Some(next) };
+            pending.extend(operands);
         }
-    }
-    sources
+    })
 }
 
 /// Returns the operands that take the type of the first typed one among them, and their type if none has one.
@@ -157,19 +157,16 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
 impl Binder<'_> {
     /// Returns the parameters from which an untyped expression takes its type, or `None` for a typed expression.
     fn untyped_parameters(&self, expr: &Expr) -> Option<Vec<usize>> {
-        let (mut pending, mut numbers) = (vec![expr], Vec::new());
-        while let Some(next) = pending.pop() {
-            match next.kind {
-                ExprKind::Param(number)
-                    if self.parameter_binding(number) == ParameterBinding::AsPrepared
-                        && self.parameters.contexts.get(number) == Some(&ParameterContext::AnyValue) =>
-                {
-                    numbers.push(number)
-                }
-                _ => pending.extend(type_sources(next)?.0),
+        let number = |source: &Expr| match source.kind {
+            ExprKind::Param(number)
+                if self.parameter_binding(number) == ParameterBinding::AsPrepared
+                    && self.parameters.contexts.get(number) == Some(&ParameterContext::AnyValue) =>
+            {
+                Some(number)
             }
-        }
-        Some(numbers)
+            _ => None,
+        };
+        innermost_type_sources(expr).map(number).collect()
     }
 
     pub(super) fn parameter_binding(&self, number: usize) -> ParameterBinding {
@@ -276,7 +273,14 @@ impl Binder<'_> {
     /// Keeps the dates that are bound in an expression from getting a time of day, because it is read as a number.
     pub(super) fn keep_bound_dates(&mut self, expr: &Expr) {
         if !self.parameters.contexts.is_empty() {
-            self.keep_bound_types(innermost_type_sources(expr), &[ParameterType::DateTime]);
+            for source in innermost_type_sources(expr) {
+                if let ExprKind::Param(number) = source.kind
+                    && let Some(context @ ParameterContext::Derived(ParameterType::DateTime)) =
+                        self.parameters.contexts.get_mut(number)
+                {
+                    *context = ParameterContext::DateOrDateTime;
+                }
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use std::borrow::Borrow;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::{ColumnType, GeometryKind, IntKind, LobKind, Value};
 
+use super::binary_strings::overriding_collation;
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
 use crate::sql::Sql;
@@ -250,7 +251,9 @@ impl Binder<'_> {
         let length = typed.iter().map(|b| b.max_chars()).max().unwrap_or(0);
         let large = typed.iter().any(|b| b.ty.is_lob());
         // The bytes of a BIT value have no character set.
-        if classes.contains(&TypeClass::Blob) || typed.iter().any(|b| matches!(b.ty, ColumnType::Bit(_))) {
+        if classes.contains(&TypeClass::Blob) && overriding_collation(&typed).is_none()
+            || typed.iter().any(|b| matches!(b.ty, ColumnType::Bit(_)))
+        {
             let length = typed
                 .iter()
                 .filter(|b| b.collation().is_some())

@@ -84,7 +84,7 @@ impl TypedExpr {
     pub(crate) fn from_node(node: TypedExprKind, ty: ColumnType) -> Self {
         let coercibility = match ty.collation() {
             Some(_) => Coercibility::Coercible,
-            None if ty == ColumnType::Json => Coercibility::Implicit,
+            None if ty == ColumnType::Json || type_class(&ty) == TypeClass::Blob => Coercibility::Implicit,
             None => Coercibility::Numeric,
         };
         Self {
@@ -132,7 +132,7 @@ impl TypedExpr {
     /// Sets the expression's collation coercibility. For a value that is not a string, only the coercibility
     /// of NULL can be set.
     pub(crate) fn with_coercibility(mut self, coercibility: Coercibility) -> Self {
-        if self.collation().is_some() || coercibility == Coercibility::Ignorable {
+        if self.collation().is_some() || self.is_binary_string() || coercibility == Coercibility::Ignorable {
             self.coercibility = coercibility;
         }
         self

@@ -274,7 +274,7 @@ impl Binder<'_> {
         }
     }
 
-    /// When ONLY_FULL_GROUP_BY is off, returns the selected columns that can have several values in a group.
+    /// Returns the selected columns that can have several values in a group.
     /// MySQL takes them from the group's first row, whereas in a query with MIN or MAX, SQLite takes them
     /// from the row with the minimum or maximum.
     pub(crate) fn nondeterministic_columns(
@@ -285,6 +285,7 @@ impl Binder<'_> {
         let scope = self.scope();
         let extreme = |item: &BoundSelectItem| item.expr.as_ref().is_some_and(has_min_or_max);
         if self.input.only_full_group_by
+            && !scope.column_uses.iter().any(|column_use| column_use.is_any_value)
             || select.group_by.is_empty()
             || !scope.has_aggregates
             || !items.iter().any(extreme)
@@ -305,7 +306,9 @@ impl Binder<'_> {
         let mut having_use = scope
             .column_uses
             .iter()
-            .filter(|having_use| having_use.clause == "having clause" && !having_use.in_subquery)
+            .filter(|having_use| {
+                having_use.clause == "having clause" && !having_use.in_subquery && !having_use.is_any_value
+            })
             .peekable();
         if having_use.peek().is_none() {
             return Ok(());
@@ -337,7 +340,9 @@ impl Binder<'_> {
         let dependencies = if select.rollup { Vec::new() } else { self.functional_dependencies(select) };
         let missing = |determined: HashSet<ColumnRef>, clauses: &[&str]| {
             scope.column_uses.iter().find(|column_use| {
-                clauses.contains(&column_use.clause) && !determined.contains(&column_use.column)
+                clauses.contains(&column_use.clause)
+                    && !column_use.is_any_value
+                    && !determined.contains(&column_use.column)
             })
         };
         if select.distinct {

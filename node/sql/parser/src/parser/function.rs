@@ -19,7 +19,7 @@ impl Parser<'_> {
             return self.in_parens(|p| p.parse_date_add(name.contains("sub")));
         }
         let mut function = Box::new(new_function_call(&name, Vec::new()));
-        let grouping = AggregateOrWindowKind::by_name(&name).filter(|_| name != "any_value");
+        let grouping = AggregateOrWindowKind::by_name(&name);
         self.in_parens(|p| match grouping {
             Some(AggregateOrWindowKind::Aggregate) => p.parse_aggregate_arguments(&mut function),
             Some(AggregateOrWindowKind::Window) => p.parse_window_arguments(&mut function),

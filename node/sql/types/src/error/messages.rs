@@ -290,6 +290,7 @@ messages! {
     3818 check_constraint_refers_auto_increment_column(check) "Check constraint '{check}' cannot refer to an auto-increment column."
     3820 check_constraint_refers_unknown_column(check, column) "Check constraint '{check}' refers to non-existing column '{column}'."
     3822 check_constraint_dup_name(name) "Duplicate check constraint name '{name}'."
+    3854 cannot_convert_string(shown, charset) "Cannot convert string '{shown}' from binary to {charset}"
     3882 geometry_in_unknown_length_unit(name, unit) "The geometry passed to function {name} is in SRID 0, which doesn't specify a length unit. Can't convert to '{unit}'."
     3887 regexp_invalid_capture_group_name() "A capture group has an invalid name."
     3948 local_infile_disabled() "Loading local data is disabled; this must be enabled on both the client and server sides"

@@ -291,6 +291,8 @@ impl Binder<'_> {
         let coercibility = other.coercibility;
         if type_class(&left.ty).is_number() && !type_class(&other.ty).is_number() {
             other = to_number_without_warning(&other, &left).as_number();
+        } else if is_date(&left) && is_character_string(&other) {
+            other = TypedExpr::new(sql!("datetime_or_zero({})", other.sql()), ColumnType::DateTime(6));
         }
         // Rewrite ALL or ANY as a comparison with the subquery's minimum or maximum. This keeps the left
         // operand outside the subquery, which matters if it is an aggregate of the outer query.
@@ -302,7 +304,8 @@ impl Binder<'_> {
         };
         let rows = sql!("FROM ({}) AS {}", selected.sql, &alias);
         let mut compare = |op: BinaryOp, extreme: &'static str| {
-            let sql = sql!("(SELECT {}({}{}) {})", extreme, other.sql(), &collation, &rows);
+            let prefix = if other.ty == ColumnType::Json { "json_" } else { "" };
+            let sql = sql!("(SELECT {}{}({}{}) {})", prefix, extreme, other.sql(), &collation, &rows);
             let extreme =
                 TypedExpr::from_node(TypedExprKind::Subquery { sql, reads_tables: true }, other.ty.clone())
                     .with_coercibility(coercibility);

@@ -9,6 +9,7 @@ use super::dates::{invalid_date_as_zero, is_date};
 use super::numbers::as_numeric_operand;
 use super::years::treat_year_as_integer;
 use crate::binder::Binder;
+use crate::expression::binary_strings::unify_charsets;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
@@ -132,8 +133,9 @@ impl Binder<'_> {
     ) -> SqlResult<TypedExpr> {
         let value = self.bind_expr(value)?.bit_as_bytes();
         let has_bound_prefix = value.is_table_column() && self.is_bound_prefix_pattern(pattern);
-        let pattern = self.bind_expr(pattern)?.bit_as_bytes();
-        let pattern = super::binary_literal_as_string(&pattern, &value).unwrap_or(pattern);
+        let mut operands = [value, self.bind_expr(pattern)?.bit_as_bytes()];
+        unify_charsets(&mut operands);
+        let [value, pattern] = operands;
         let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
         let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?;
         let collation = if binary { "BINARY" } else { common.sqlite_name() };

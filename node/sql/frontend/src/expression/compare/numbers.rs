@@ -101,6 +101,18 @@ fn is_rounded_to_double(integer: &TypedExpr, double: &TypedExpr) -> bool {
 }
 
 impl Binder<'_> {
+    /// MySQL converts a string that a condition compares with a column while it plans the statement. Elsewhere, an
+    /// invalid number is reported only if it is evaluated.
+    pub(super) fn record_invalid_number(&mut self, text: &TypedExpr, column: &TypedExpr) {
+        if let Some(written) = text.string_literal()
+            && column.is_table_column()
+            && matches!(self.scope().clause, "where clause" | "on clause")
+            && !text.as_number().is_literal()
+        {
+            self.output.invalid_number.get_or_insert_with(|| written.to_owned());
+        }
+    }
+
     pub(super) fn compare_numbers(&self, left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
         let (l, r) = (type_class(&left.ty), type_class(&right.ty));
         if let Some(left) = years::as_year(left, right) {

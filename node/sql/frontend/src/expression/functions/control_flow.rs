@@ -24,6 +24,7 @@ use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_text, sql};
 
 pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
+    special_case_function("any_value", (1, 1), |binder, call| binder.bind_any_value(&call.args[0])),
     special_case_function("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
         .length_of_longest_operand(),
     special_case_function("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
@@ -181,6 +182,23 @@ impl Binder<'_> {
             .with_coercibility(Coercibility::Numeric)
     }
 
+    /// Binds ANY_VALUE, which only exempts its operand from ONLY_FULL_GROUP_BY.
+    fn bind_any_value(&mut self, operand: &Expr) -> SqlResult<TypedExpr> {
+        let use_counts: Vec<usize> = self.scopes.iter().map(|scope| scope.column_uses.len()).collect();
+        let value = self.bind_expr(operand)?;
+        for (scope, count) in self.scopes.iter_mut().zip(use_counts) {
+            scope.column_uses.iter_mut().skip(count).for_each(|column_use| column_use.is_any_value = true);
+        }
+        Ok(match value.ty {
+            ColumnType::Bit(_) => TypedExpr::new(value.sql(), ColumnType::BIGINT_UNSIGNED),
+            ColumnType::Enum { .. } | ColumnType::Set { .. } => {
+                TypedExpr::new(value.as_string(), returned_argument_type(&value.ty))
+                    .with_coercibility(value.coercibility)
+            }
+            _ => value,
+        })
+    }
+
     fn bind_null_if(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_args(call)?;
         if args.iter().all(|arg| matches!(type_class(&arg.ty), TypeClass::Text | TypeClass::Null)) {
@@ -279,16 +297,19 @@ impl Binder<'_> {
         let args = self.bind_args(call)?;
         let elements = args[1..].to_vec();
         let result = self.bind_by_signature(call, args.clone())?;
-        if !elements.iter().any(TypedExpr::numeric_value_differs_from_text) {
-            return Ok(result);
-        }
+        let has_numbers = elements.iter().any(TypedExpr::numeric_value_differs_from_text);
         let position = args[0].as_bitwise_operand();
-        let form = |element: &TypedExpr| match type_class(&result.ty) {
-            TypeClass::Blob => element.coerce_to(&result.ty),
-            _ => sql!("my_text({})", element.bit_as_bytes().as_string()),
+        let form = |element: &TypedExpr| match type_class(&result.ty) == TypeClass::Blob
+            || element.is_binary_string()
+        {
+            true => element.coerce_to(&result.ty),
+            false => sql!("my_text({})", element.bit_as_bytes().as_string()),
         };
         let forms: Vec<Sql> = elements.iter().map(form).collect();
         let choice = ConditionalExpr::new(BranchSelector::Elt(position), elements, &result.ty, forms);
+        if !has_numbers {
+            return Ok(result.with_sql(choice.sql().clone()));
+        }
         Ok(TypedExpr { node: TypedExprKind::Conditional(Arc::new(choice)), ..result })
     }
 

@@ -6,6 +6,7 @@ use node_sql_types::types::{ColumnType, IntKind, Value};
 
 use super::{SpecialCaseFunction, special_case_function};
 use crate::binder::Binder;
+use crate::expression::aggregates::reads_rows;
 use crate::expression::type_rules::{
     TypeClass, arithmetic_result_type, decimal, precision_and_scale, type_class,
 };
@@ -15,7 +16,7 @@ use crate::sql::{Sql, sql};
 pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("abs", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
-        let number = numeric_argument(&args[0], false);
+        let number = numeric_argument(&args[0]);
         let sql = sql!("num_abs({})", number.sql());
         Ok(TypedExpr::new(sql, arithmetic_result_type(number.ty)).with_scale_of(&args))
     })
@@ -55,7 +56,8 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     }),
     special_case_function("rand", (0, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
-        if args.first().is_some_and(|seed| seed.constant || seed.is_literal() || seed.is_parameter()) {
+        if args.first().is_some_and(|seed| seed.constant || !reads_rows(&call.args[0]) && !seed.is_volatile())
+        {
             // RAND with a constant seed produces one random sequence for the whole statement. Number each
             // such call, so that it gets its own sequence.
             binder.random_calls += 1;
@@ -68,7 +70,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         .null_if_any_operand_null(),
     special_case_function("sign", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
-        Ok(TypedExpr::new(sql!("num_sign({})", numeric_argument(&args[0], false).sql()), ColumnType::BIGINT))
+        Ok(TypedExpr::new(sql!("num_sign({})", numeric_argument(&args[0]).sql()), ColumnType::BIGINT))
     }),
     special_case_function("truncate", (1, 2), |binder, call| {
         binder.bind_round_or_truncate(call, "num_truncate")
@@ -87,13 +89,13 @@ fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     }
 }
 
-/// Converts the argument of a rounding function (`rounds`), or of ABS or SIGN, to a number.
-fn numeric_argument(value: &TypedExpr, rounds: bool) -> TypedExpr {
+/// Converts the argument of a rounding function, ABS or SIGN to a number.
+fn numeric_argument(value: &TypedExpr) -> TypedExpr {
     let mut number = value.as_arithmetic_operand();
     if let ColumnType::Bit(_) | ColumnType::Year = number.ty {
         number.ty = ColumnType::BIGINT_UNSIGNED;
     }
-    if type_class(&value.ty).is_temporal() && rounds {
+    if type_class(&value.ty).is_temporal() {
         number = TypedExpr::new(number.as_real(), ColumnType::DOUBLE);
     }
     if let ColumnType::Int { unsigned, .. } = number.ty {
@@ -116,7 +118,7 @@ impl Binder<'_> {
         call: &FunctionCall,
         sql_function: &'static str,
     ) -> SqlResult<TypedExpr> {
-        let number = numeric_argument(&self.bind_args(call)?[0], true);
+        let number = numeric_argument(&self.bind_args(call)?[0]);
         let (precision, scale) = precision_and_scale(&number.ty);
         let digits = u32::from(precision.saturating_sub(scale)) + 1;
         let sql = sql!("{}({})", sql_function, number.sql());
@@ -136,8 +138,13 @@ impl Binder<'_> {
         call: &FunctionCall,
         sql_function: &'static str,
     ) -> SqlResult<TypedExpr> {
-        let args = self.bind_args(call)?;
-        let mut number = numeric_argument(&args[0], true);
+        let mut args = self.bind_args(call)?;
+        if let Some(digits) = args.get_mut(1)
+            && let Some(folded) = self.fold_integer(digits)
+        {
+            *digits = TypedExpr::literal(Value::Int(folded), ColumnType::BIGINT);
+        }
+        let mut number = numeric_argument(&args[0]);
         // A hexadecimal literal is rounded as a double, like a string.
         if args[0].is_bytes_literal() {
             number = TypedExpr::new(number.as_real(), ColumnType::DOUBLE);
@@ -150,6 +157,9 @@ impl Binder<'_> {
             Some(digits) if is_decimal && digits.integer_literal().is_some() => {
                 Sql::from(digits.integer_literal().unwrap_or(0).min(scale.into()))
             }
+            Some(digits) if is_decimal && !digits.ty.can_exceed_i64() => {
+                sql!("min({},{})", digits.as_bitwise_operand(), scale)
+            }
             Some(digits) => digits.sql(),
         };
         let sql = sql!("{}({},{})", sql_function, number.sql(), digits);
@@ -158,11 +168,10 @@ impl Binder<'_> {
         let carry = u32::from(sql_function == "num_round");
         Ok(match (type_class(&number.ty), args.get(1)) {
             (TypeClass::Double, _) => TypedExpr::new(sql, ColumnType::DOUBLE),
-            // If the number of decimals is not a literal, the result keeps the argument's scale.
-            (TypeClass::Decimal, Some(digits)) if !digits.is_literal() => TypedExpr::new(
-                sql!("dec_cast({},65,{})", sql, scale),
-                decimal(u32::from(precision) + 1, scale.into()),
-            ),
+            // If the number of decimals is not a literal, the result is displayed with the argument's scale.
+            (TypeClass::Decimal, Some(digits)) if !digits.is_literal() => {
+                TypedExpr::new(sql, decimal(u32::from(precision) + 1, scale.into())).with_extended_scale()
+            }
             (TypeClass::Decimal, digits) => {
                 let result_scale = match digits.map(TypedExpr::integer_literal) {
                     None => 0,

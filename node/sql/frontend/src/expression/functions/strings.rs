@@ -9,6 +9,7 @@ use node_sql_types::types::{ColumnType, LobKind, Value};
 
 use super::{SpecialCaseFunction, build_call_sql, special_case_function};
 use crate::binder::Binder;
+use crate::expression::binary_strings::{adopt_charset, unify_charsets};
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
@@ -29,8 +30,11 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     })
     .digits(10)
     .never_null(),
-    special_case_function("concat", (1, UNLIMITED_ARGS), |binder, call| binder.bind_concat(call))
-        .null_if_any_operand_null(),
+    special_case_function("concat", (1, UNLIMITED_ARGS), |binder, call| {
+        let args = binder.bind_args(call)?;
+        binder.concatenate(&args)
+    })
+    .null_if_any_operand_null(),
     special_case_function("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call))
         .digits(3),
     special_case_function("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
@@ -69,7 +73,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
     special_case_function("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
     special_case_function("strcmp", (2, 2), |binder, call| {
-        let args = binder.bind_string_args(call)?;
+        let args = binder.bind_unified_string_args(call)?;
         let collation = binder.argument_collation(call, &args, true)?;
         let list = Sql::join(args.iter().map(TypedExpr::as_string), ",");
         Ok(TypedExpr::new(sql!("my_strcmp({},{})", list, quote_text(collation)), ColumnType::BIGINT))
@@ -83,7 +87,8 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     }),
     special_case_function("uuid_to_bin", (1, 2), |binder, call| {
         let list = Sql::join(binder.bind_args(call)?.iter().map(TypedExpr::as_string), ",");
-        Ok(TypedExpr::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16)))
+        Ok(TypedExpr::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16))
+            .with_coercibility(Coercibility::Coercible))
     }),
     special_case_function("weight_string", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
@@ -99,6 +104,10 @@ fn is_case_sensitive(collation: &str) -> bool {
     collation.to_ascii_lowercase().starts_with("bin")
 }
 
+fn as_string_argument(value: &TypedExpr) -> TypedExpr {
+    value.bit_as_bytes().json_as_text()
+}
+
 fn any_binary(args: &[TypedExpr]) -> bool {
     args.iter().any(|arg| type_class(&arg.ty) == TypeClass::Blob)
 }
@@ -106,7 +115,14 @@ fn any_binary(args: &[TypedExpr]) -> bool {
 impl Binder<'_> {
     /// Binds the arguments of a string function, converting BIT values to bytes and JSON values to text.
     fn bind_string_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
-        Ok(self.bind_args(call)?.iter().map(|arg| arg.bit_as_bytes().json_as_text()).collect())
+        Ok(self.bind_args(call)?.iter().map(as_string_argument).collect())
+    }
+
+    /// Like [`Self::bind_string_args`], for a function whose arguments need a common character set.
+    fn bind_unified_string_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        let mut args = self.bind_string_args(call)?;
+        unify_charsets(&mut args);
+        Ok(args)
     }
 
     /// Returns the SQLite name of the arguments' common collation. `compares` is set if the function compares
@@ -124,21 +140,25 @@ impl Binder<'_> {
         Ok(self.common_collation(args).sqlite_name())
     }
 
-    fn bind_concat(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
-        let args = self.bind_string_args(call)?;
+    /// Builds CONCAT, or `||` under `PIPES_AS_CONCAT`.
+    pub(crate) fn concatenate(&self, parts: &[TypedExpr]) -> SqlResult<TypedExpr> {
+        let mut args: Vec<_> = parts.iter().map(as_string_argument).collect();
+        unify_charsets(&mut args);
         let length = args.iter().fold(0u32, |n, arg| n.saturating_add(arg.max_chars()));
         let sql = build_call_sql("my_concat", args.iter().map(TypedExpr::as_string));
         if any_binary(&args) {
-            return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), varchar(length, Collation::binary())));
+            return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), varchar(length, Collation::binary()))
+                .with_combined_coercibility(&args));
         }
-        self.require_common_collation(&args, &call.name, false)?;
+        self.require_common_collation(&args, "concat", false)?;
         Ok(self.derive_string_result(sql, length, &args))
     }
 
     /// Binds LOCATE or INSTR. `needle` and `text` are the indexes of the substring and of the string to
     /// search.
     fn bind_locate(&mut self, call: &FunctionCall, needle: usize, text: usize) -> SqlResult<TypedExpr> {
-        let args = self.bind_string_args(call)?;
+        let mut args = self.bind_string_args(call)?;
+        adopt_charset(&mut args[..2], text, self.input.collation);
         // Only the collation of the searched string determines case sensitivity.
         let collation = match type_class(&args[text].ty) {
             TypeClass::Blob => "BINARY",
@@ -156,7 +176,7 @@ impl Binder<'_> {
     }
 
     fn bind_find_in_set(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
-        let args = self.bind_string_args(call)?;
+        let args = self.bind_unified_string_args(call)?;
         let collation_name = quote_text(self.argument_collation(call, &args, true)?);
         let (needle, set) = (args[0].as_string(), args[1].as_string());
         let found = sql!("find_in_set({},{},{})", &needle, set, &collation_name);
@@ -192,7 +212,7 @@ impl Binder<'_> {
                 args[0].ty = varchar(max_char_length(&args[0].ty), collation);
             }
             args[0].coercibility = Coercibility::Explicit;
-            self.convert_binary_arguments(&mut args);
+            adopt_charset(&mut args, 0, self.input.collation);
         }
         let mut cases = Vec::new();
         for (n, item) in args.iter().enumerate().skip(1) {
@@ -205,17 +225,14 @@ impl Binder<'_> {
     fn bind_trim(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let mut args = self.bind_string_args(call)?;
         let side = call.keyword.as_deref().unwrap_or("BOTH");
-        // In `TRIM(remove FROM text)`, a binary `remove` is read as a character string unless `text` is
-        // binary too.
         let last = args.len() - 1;
-        if type_class(&args[last].ty) != TypeClass::Blob {
-            self.convert_binary_arguments(&mut args[..last]);
-        }
+        adopt_charset(&mut args, last, self.input.collation);
         let needle = if last > 0 { args[0].as_string() } else { Sql::text("' '") };
         let trimmed = sql!("my_trim({},{},'{}')", args[last].as_string(), needle, side);
         let length = max_char_length(&args[last].ty);
         Ok(match any_binary(&args) {
-            true => TypedExpr::new(sql!("CAST({} AS BLOB)", trimmed), varchar(length, Collation::binary())),
+            true => TypedExpr::new(sql!("CAST({} AS BLOB)", trimmed), varchar(length, Collation::binary()))
+                .with_coercibility(args[last].coercibility),
             false => self.derive_string_result(trimmed, length, &args[last..]),
         })
     }
@@ -232,7 +249,8 @@ impl Binder<'_> {
                 let text = sql!("text_in({},{})", quote_text(charset), char);
                 Ok(TypedExpr::new(text, varchar(length, self.input.collation)))
             }
-            _ => Ok(TypedExpr::new(char, ColumnType::VarBinary(length))),
+            _ => Ok(TypedExpr::new(char, ColumnType::VarBinary(length))
+                .with_coercibility(Coercibility::Coercible)),
         }
     }
 
@@ -272,7 +290,8 @@ impl Binder<'_> {
         let text = |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Text;
         let collation = self.require_common_collation(args, name, true)?;
         let binary = any_binary(args);
-        if binary && args.iter().any(text) {
+        // MySQL allows the mix for BLOB and BINARY.
+        if args.iter().any(|arg| matches!(arg.ty, ColumnType::VarBinary(_))) && args.iter().any(text) {
             let charset_collation = collation.name();
             return Err(SqlError::character_set_mismatch(charset_collation, name));
         }

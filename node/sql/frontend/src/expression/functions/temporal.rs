@@ -354,7 +354,8 @@ impl Binder<'_> {
         };
         Ok(match digits {
             0 => TypedExpr::new(sql, ColumnType::BIGINT),
-            _ => TypedExpr::new(sql!("dec_cast({},65,{})", sql, digits), decimal(12 + digits, digits)),
+            _ => TypedExpr::new(sql!("dec_seconds({})", sql), decimal(12 + digits, digits))
+                .with_extended_scale(),
         })
     }
 

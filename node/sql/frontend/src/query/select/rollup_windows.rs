@@ -11,7 +11,7 @@ use node_sql_types::error::SqlResult;
 
 use super::{BoundQuery, SelectOptions};
 use crate::binder::Binder;
-use crate::expression::aggregates::has_aggregate;
+use crate::expression::aggregates::reads_rows;
 use crate::expression::windows::find_window_function;
 use crate::scope::Scope;
 
@@ -28,9 +28,7 @@ fn move_operands(expr: &mut Expr, items: &mut Vec<SelectListItem>) {
             move_window_terms(window, items);
         }
         expr.operands_mut().into_iter().for_each(|operand| move_operands(operand, items));
-    } else if has_aggregate(expr)
-        || expr.contains(|part| part.column_name().is_some() || part.subquery().is_some())
-    {
+    } else if reads_rows(expr) {
         items.push(SelectListItem::Expr(replace(expr, Expr::column(&column_name(items.len()))), None));
     }
 }
@@ -47,7 +45,11 @@ impl Binder<'_> {
     /// Returns the expressions and aliases of the select list, with each `*` expanded.
     fn expand_select_list(&mut self, select: &Select) -> SqlResult<Vec<(Expr, Option<String>)>> {
         self.scopes.push(Scope::new());
-        select.from.as_ref().map(|from| self.bind_from_with_locking(from, &[])).transpose()?;
+        if let Some(from) = &select.from
+            && select.items.iter().any(|item| item.expr().is_none())
+        {
+            self.bind_from_with_locking(from, &[])?;
+        }
         let mut expanded = Vec::new();
         for item in &select.items {
             match item {
