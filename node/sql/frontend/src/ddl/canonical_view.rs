@@ -1,7 +1,5 @@
 //! Prints a view's query in the canonical form that MySQL uses in SHOW CREATE VIEW.
 
-use std::ops::Range;
-
 use node_sql_functions::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_parser::ast::{
     Expr, ExprKind, FrameBound, FunctionCall, IndexHint, JoinCondition, JoinKind, OrderItem, Query,
@@ -10,6 +8,7 @@ use node_sql_parser::ast::{
 use node_sql_parser::identifiers::contains_ignore_case;
 use node_sql_parser::parse;
 use node_sql_parser::print::{ExprPrinter, quote_string, try_join};
+use node_sql_types::collation::charset_default_collation;
 use node_sql_types::literals::quote_identifier;
 use node_sql_types::types::{ColumnMeta, ColumnType};
 
@@ -86,13 +85,28 @@ fn first_select_list(body: &QueryBody) -> &[SelectListItem] {
     }
 }
 
-/// Returns the top-level set operator and its ALL flag, looking through parentheses that have no ORDER BY or
+/// Returns the top-level set operator, looking through parentheses that have no ORDER BY or
 /// LIMIT.
-fn set_operator(body: &QueryBody) -> Option<(SetOp, bool)> {
+fn set_operator(body: &QueryBody) -> Option<SetOp> {
     match body {
-        QueryBody::Set { op, all, .. } => Some((*op, *all)),
+        QueryBody::Set { op, .. } => Some(*op),
         QueryBody::Nested(query) if query.has_no_order_or_limit() => set_operator(&query.body),
         _ => None,
+    }
+}
+
+/// Returns whether the right operand of a set operator has the same meaning without parentheses.
+fn continues_chain(operand: &QueryBody, outer: SetOp, outer_all: bool) -> bool {
+    match operand {
+        QueryBody::Set { op, all, left, .. } => {
+            (*op, *all) == (outer, outer_all)
+                && outer != SetOp::Except
+                && continues_chain(left, outer, outer_all)
+        }
+        QueryBody::Nested(query) if query.has_no_order_or_limit() => {
+            continues_chain(&query.body, outer, outer_all)
+        }
+        _ => true,
     }
 }
 
@@ -133,8 +147,13 @@ fn is_literal(expr: &Expr) -> bool {
 fn print_json_table_columns(rows: &JsonTableSpec) -> Option<String> {
     let column = |column: &JsonTableColumn| {
         let typed = |name: &str, ty: &ColumnType| {
-            let charset =
-                ty.collation().map(|collation| format!(" character set {}", collation.info().charset));
+            let charset = ty.collation().map(|collation| {
+                let charset = collation.info().charset;
+                match charset_default_collation(charset).ok() == Some(collation) {
+                    true => format!(" character set {charset}"),
+                    false => format!(" character set {charset} collate {}", collation.name()),
+                }
+            });
             format!("{} {ty}{}", quote_identifier(name), charset.unwrap_or_default())
         };
         let fallback = |fallback: &JsonTableFallback, when: &str| match fallback {
@@ -183,9 +202,7 @@ impl ExprPrinter for ViewPrinter<'_, '_> {
         if qualifier.is_empty() && self.aliases.iter().any(|alias| alias.eq_ignore_ascii_case(name)) {
             return Some(quote_identifier(name));
         }
-        let mut scopes = self.scopes.iter().rev();
-        let (scope, position) =
-            scopes.find_map(|scope| Some((scope, scope.find_column(qualifier, name).ok().flatten()?)))?;
+        let (scope, position) = self.find_column(qualifier, name)?;
         Some(qualified_column_name(&scope.tables[position.0], scope.column_name(position)))
     }
     fn print_subquery(&mut self, query: &Query) -> Option<String> {
@@ -204,6 +221,21 @@ impl ExprPrinter for ViewPrinter<'_, '_> {
 }
 
 impl ViewPrinter<'_, '_> {
+    fn find_column(&self, qualifier: &[String], name: &str) -> Option<(&Scope, (usize, usize))> {
+        self.scopes.iter().rev().find_map(|scope| Some((scope, scope.find_column(qualifier, name).ok()??)))
+    }
+
+    /// Returns whether an expression is a date or time column without fractional seconds.
+    fn has_whole_seconds(&self, expr: &Expr) -> bool {
+        let ExprKind::Column { qualifier, name } = &expr.kind else { return false };
+        self.find_column(qualifier, name).is_some_and(|(scope, (table, column))| {
+            matches!(
+                scope.tables[table].columns[column].ty,
+                ColumnType::Date | ColumnType::Time(0) | ColumnType::DateTime(0) | ColumnType::Timestamp(0)
+            )
+        })
+    }
+
     /// Prints a parenthesized window specification.
     fn print_window(&mut self, window: &Window) -> Option<String> {
         let mut text = "(".to_owned();
@@ -262,6 +294,12 @@ impl ViewPrinter<'_, '_> {
             let mode = self.binder.ctx.session.variables.get_int("default_week_format");
             return Some(format!("week({},{mode})", self.print_expr(date)?));
         }
+        if let ("time" | "timestamp", [value]) = (call.name.as_str(), call.args.as_slice())
+            && !self.has_whole_seconds(value)
+        {
+            // The canonical form is a CAST, which would round the fractional seconds.
+            return Some(format!("{}({})", call.name, self.print_expr(value)?));
+        }
         if call.name != "group_concat" && !call.star && !call.distinct {
             return self.print_builtin_call(call);
         }
@@ -295,9 +333,13 @@ impl ViewPrinter<'_, '_> {
     }
 
     fn print_query_with_ctes(&mut self, query: &Query, names: SelectItemAliasMode) -> Option<String> {
+        let first = self.binder.ctes.len() + usize::from(query.with.recursive);
         self.binder.bind_with_clause(&query.with).ok()?;
-        let parts = try_join(&query.with.queries, ", ", |cte| {
+        let parts = try_join((first..).zip(&query.with.queries), ", ", |(visible, cte)| {
+            // A CTE sees only those before it, and itself if it is recursive.
+            let hidden = self.binder.ctes.split_off(visible.min(self.binder.ctes.len()));
             let text = self.print_query(&cte.query, SelectItemAliasMode::Default)?;
+            self.binder.ctes.extend(hidden);
             Some(format!("{}{} as ({text})", quote_identifier(&cte.name), print_column_list(&cte.columns)))
         })?;
         let recursive = if query.with.recursive { "recursive " } else { "" };
@@ -332,7 +374,9 @@ impl ViewPrinter<'_, '_> {
     fn print_body(&mut self, body: &QueryBody, names: SelectItemAliasMode) -> Option<String> {
         match body {
             QueryBody::Select(select) => self.print_select(select, &Query::from_body(body.clone()), names),
-            QueryBody::Nested(query) if query.has_no_order_or_limit() => self.print_query(query, names),
+            QueryBody::Nested(query) if query.has_no_order_or_limit() && query.with.queries.is_empty() => {
+                self.print_query(query, names)
+            }
             QueryBody::Nested(query) => Some(format!("({})", self.print_query(query, names)?)),
             QueryBody::Set { op, all, left, right } => {
                 let word = match op {
@@ -348,12 +392,10 @@ impl ViewPrinter<'_, '_> {
                 let parenthesize_if = |text: String, is: bool| if is { format!("({text})") } else { text };
                 let first = parenthesize_if(
                     self.print_body(left, names)?,
-                    set_operator(left).is_some_and(|(inner, _)| inner != *op),
+                    set_operator(left).is_some_and(|inner| inner != *op),
                 );
-                let second = parenthesize_if(
-                    self.print_body(right, others)?,
-                    set_operator(right).is_some_and(|it| it != (*op, *all)),
-                );
+                let second =
+                    parenthesize_if(self.print_body(right, others)?, !continues_chain(right, *op, *all));
                 Some(format!("{first} {word}{} {second}", if *all { " all" } else { "" }))
             }
             QueryBody::Values(rows) => {
@@ -432,7 +474,7 @@ impl ViewPrinter<'_, '_> {
         names: SelectItemAliasMode,
     ) -> Option<String> {
         let from = match &select.from {
-            Some(from) => format!(" from {}", self.print_table_ref(from, &mut 0)?),
+            Some(from) => format!(" from {}", self.print_table_ref(from)?),
             None if select.filter.is_some() => " from DUAL ".to_owned(),
             None => String::new(),
         };
@@ -449,8 +491,8 @@ impl ViewPrinter<'_, '_> {
             let name = match (alias, &expr.kind) {
                 (Some(alias), _) => Some(alias.clone()),
                 (None, _) if matches!(names, SelectItemAliasMode::AliasesOnly) => None,
-                (None, ExprKind::Column { name: text, .. } | ExprKind::Str(text)) => Some(text.clone()),
-                (None, _) => Some(self.binder.source_text(expr)),
+                (None, ExprKind::Column { name, .. }) => Some(name.clone()),
+                (None, _) => Some(self.binder.expression_name(expr)),
             };
             let name = name.map(|name| match check_column_name(&name) {
                 Err(_) if alias.is_none() => format!("Name_exp_{}", self.item_count),
@@ -503,54 +545,43 @@ impl ViewPrinter<'_, '_> {
         Some(scope.expand_star(qualifier).into_iter().map(column).collect())
     }
 
-    /// Prints a USING list as an equivalent ON condition. Returns `None` if the list is empty.
-    fn print_using_as_equalities(
-        &self,
-        names: &[String],
-        left: Range<usize>,
-        right: Range<usize>,
-    ) -> Option<String> {
-        let tables = &self.scopes.last()?.tables;
-        let column = |name: &String, range: &Range<usize>| {
-            tables[range.clone()].iter().find_map(|table| {
-                let column = table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))?;
-                Some(qualified_column_name(table, &column.name))
-            })
-        };
-        let pair = |name| Some(format!("({} = {})", column(name, &left)?, column(name, &right)?));
-        let pairs = try_join(names, " and ", pair).filter(|_| !names.is_empty())?;
-        Some(if names.len() == 1 { pairs } else { format!("({pairs})") })
-    }
-
-    /// Prints the join condition between two consecutive groups of tables. The inner option is `None` if the
-    /// join has no condition, as for a NATURAL join without common columns.
+    /// Prints a join's condition, with USING or NATURAL as equalities. The text is empty if there is no condition.
     fn print_join_condition(
         &mut self,
         condition: &JoinCondition,
-        left: Range<usize>,
-        right: Range<usize>,
-    ) -> Option<Option<String>> {
-        match condition {
-            JoinCondition::None => Some(None),
-            JoinCondition::On(on) => self.print_condition(on).map(Some),
-            JoinCondition::Using(names) => self.print_using_as_equalities(names, left, right).map(Some),
-            JoinCondition::Natural => {
-                let tables = &self.scopes.last()?.tables;
-                let names = |tables: &[ScopeTable]| -> Vec<String> {
-                    tables.iter().flat_map(|table| &table.columns).map(|it| it.name.clone()).collect()
-                };
-                let (mut common, others) = (names(&tables[left.clone()]), names(&tables[right.clone()]));
-                common.retain(|name| contains_ignore_case(name, &others));
-                Some(self.print_using_as_equalities(&common, left, right))
-            }
-        }
+        left: &TableRef,
+        right: &TableRef,
+    ) -> Option<String> {
+        let listed = match condition {
+            JoinCondition::None => return Some(String::new()),
+            JoinCondition::On(on) => return self.print_condition(on),
+            JoinCondition::Using(names) => Some(names.clone()),
+            JoinCondition::Natural => None,
+        };
+        let (left, right) =
+            (self.binder.resolve_table_scope(left).ok()?, self.binder.resolve_table_scope(right).ok()?);
+        let names = listed.unwrap_or_else(|| {
+            let visible = |scope: &Scope| -> Vec<String> {
+                scope
+                    .expand_star(&[])
+                    .into_iter()
+                    .map(|column| scope.column_name(column).to_owned())
+                    .collect()
+            };
+            let others = visible(&right);
+            visible(&left).into_iter().filter(|name| contains_ignore_case(name, &others)).collect()
+        });
+        let column = |name: &str, scope: &Scope| {
+            let position = scope.find_column(&[], name).ok()??;
+            Some(qualified_column_name(&scope.tables[position.0], scope.column_name(position)))
+        };
+        let pairs = try_join(&names, " and ", |name| {
+            Some(format!("({} = {})", column(name, &left)?, column(name, &right)?))
+        })?;
+        Some(if names.len() > 1 { format!("({pairs})") } else { pairs })
     }
 
-    /// Prints a FROM element. `at` is the index of the next table in the scope.
-    fn print_table_ref(&mut self, table: &TableRef, at: &mut usize) -> Option<String> {
-        if !matches!(table, TableRef::Join { .. }) {
-            *at += 1;
-        }
+    fn print_table_ref(&mut self, table: &TableRef) -> Option<String> {
         Some(match table {
             TableRef::Table { name, alias, partitions, hints } if partitions.is_empty() => {
                 let is_named = |named: &BoundCte| named.name.eq_ignore_ascii_case(&name.name);
@@ -585,18 +616,15 @@ impl ViewPrinter<'_, '_> {
                 format!("json_table({}, {rows}) {}", self.print_expr(document)?, quote_identifier(alias))
             }
             TableRef::Join { left, right, kind, condition } => {
-                let begin = *at;
-                let left = self.print_table_ref(left, at)?;
-                let middle = *at;
-                let right = self.print_table_ref(right, at)?;
+                let (first, second) = (self.print_table_ref(left)?, self.print_table_ref(right)?);
                 let word = match kind {
                     JoinKind::Inner => "join",
                     JoinKind::Left => "left join",
                     JoinKind::Right => "right join",
                 };
-                match self.print_join_condition(condition, begin..middle, middle..*at)? {
-                    Some(on) => format!("({left} {word} {right} on({on}))"),
-                    None => format!("({left} {word} {right})"),
+                match self.print_join_condition(condition, left, right)?.as_str() {
+                    "" => format!("({first} {word} {second})"),
+                    on => format!("({first} {word} {second} on({on}))"),
                 }
             }
             TableRef::Table { .. } => return None,

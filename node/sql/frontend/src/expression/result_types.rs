@@ -32,7 +32,7 @@ impl TypedExpr {
             digits,
             nullable: self.nullable,
             max_char_bytes: match type_class(&self.ty) {
-                TypeClass::Blob => 1,
+                TypeClass::Blob | TypeClass::Date | TypeClass::Time | TypeClass::DateTime => 1,
                 _ => self.collation().map_or(4, Collation::max_char_bytes),
             },
             constant: self.constant,

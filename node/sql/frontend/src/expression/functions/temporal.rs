@@ -90,9 +90,9 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("timestampdiff", (2, 2), |binder, call| {
         let args = binder.bind_args(call)?;
         let unit = call.keyword.as_deref().unwrap_or_default();
-        let has_date_unit = is_date_unit(unit);
+
         let form = |arg: &TypedExpr| {
-            if has_date_unit && is_fractional(arg) { arg.as_date() } else { datetime_argument(arg) }
+            if is_fractional(arg) { arg.as_date() } else { datetime_argument(arg) }
         };
         let sql = sql!("timestamp_diff('{}',{},{})", unit, form(&args[0]), form(&args[1]));
         Ok(TypedExpr::new(sql, ColumnType::BIGINT))

@@ -149,14 +149,10 @@ impl Binder<'_> {
         value: &TypedExpr,
         column_ref: Option<ColumnRef>,
     ) -> String {
-        let literal = match &expr.kind {
-            ExprKind::Introduced(inner, _) => &inner.kind,
-            kind => kind,
-        };
-        match (alias, literal) {
+        match (alias, &expr.kind) {
             // MySQL strips leading whitespace from aliases.
             (Some(alias), _) => alias.trim_start_matches(|c: char| c <= ' ').to_owned(),
-            (None, ExprKind::Null) => "NULL".to_owned(),
+
             (None, ExprKind::Column { name, .. }) => match (value.table_column(), column_ref) {
                 (Some(column), _) => column.name.clone(),
                 // A merged view or derived table supplies its declared column names.
@@ -165,15 +161,27 @@ impl Binder<'_> {
                 }
                 _ => name.clone(),
             },
+            (None, _) => self.expression_name(expr),
+        }
+    }
+
+    /// Returns the name of a select item that has no alias and is not a column.
+    pub(crate) fn expression_name(&self, expr: &Expr) -> String {
+        let literal = match &expr.kind {
+            ExprKind::Introduced(inner, _) => &inner.kind,
+            kind => kind,
+        };
+        match literal {
+            ExprKind::Null => "NULL".to_owned(),
             // A result column made of adjacent string literals (`'a' 'b'`) is named after the first literal.
-            (None, ExprKind::Str(text)) => match tokenize(&self.source_text(expr), SqlMode::default()) {
+            ExprKind::Str(text) => match tokenize(&self.source_text(expr), SqlMode::default()) {
                 Ok(parts) if parts.len() > 2 => match &parts[0].tok {
                     TokenKind::Str(first) => first.clone(),
                     _ => text.clone(),
                 },
                 _ => text.clone(),
             },
-            (None, _) => self.source_text(expr),
+            _ => self.source_text(expr),
         }
     }
 
