@@ -26,6 +26,7 @@ use super::TranslateContext;
 use super::privileges::AccessedObjects;
 use super::scope::{Scope, SelectAliasPriority, qualified_name};
 use super::sql::{Sql, quote_identifier, sql};
+use crate::dml::upsert::OnDuplicateKeyContext;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::operator_chains::OperatorChain;
 use crate::expression::parameters::ParameterInference;
@@ -65,21 +66,8 @@ pub(crate) struct RollupLevel {
     /// The terms that are NULL at this level, with their SQL.
     pub(crate) rolled_up: Vec<(Expr, Sql)>,
     pub(crate) grouped: Vec<Expr>,
-}
-
-/// Resolves column names and VALUES() in ON DUPLICATE KEY UPDATE.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct OnDuplicateKeyContext {
-    pub table: Arc<TableDef>,
-    pub(crate) alias: Option<String>,
-    pub(crate) alias_columns: Vec<String>,
-    /// The ordinals of the inserted columns, in the order of `alias_columns`.
-    pub(crate) insert_columns: Vec<usize>,
-    /// The new values of the columns that earlier assignments have set.
-    pub(crate) assigned: Vec<(usize, TypedExpr)>,
-    /// The columns of the INSERT's source SELECT that ON DUPLICATE KEY UPDATE references. Their values are
-    /// passed after the columns of the new row.
-    pub(crate) selected: Vec<(Expr, ColumnType)>,
+    /// The number of scopes in the SELECT itself.
+    pub(crate) depth: usize,
 }
 
 /// Resolves the names and types of one statement and generates its SQL. A binder must not be reused after an
@@ -88,8 +76,8 @@ pub(crate) struct Binder<'a> {
     pub(crate) ctx: &'a TranslateContext<'a>,
     pub(crate) input: BindInput<'a>,
     pub(crate) mode: BindMode,
-    /// The expressions of functional indexes, each with its table alias and hidden column name.
-    pub(crate) indexed_expressions: Vec<(Expr, String, String)>,
+    /// The expressions of functional indexes, each with its table's alias in SQLite and its hidden column's position.
+    pub(crate) indexed_expressions: Vec<(Expr, String, usize)>,
     pub(crate) chain: OperatorChain,
     pub(crate) assignments: VariableAssignments,
     pub(crate) output: BindOutput,
@@ -459,9 +447,7 @@ impl<'a> Binder<'a> {
             );
             return Ok(value.with_coercibility(Coercibility::Implicit));
         }
-        if let Some(value) = self.resolve_duplicate_key_column(qualifier, name)? {
-            return Ok(value);
-        }
+
         for at in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[at];
             let alias_use = match qualifier {
@@ -499,6 +485,9 @@ impl<'a> Binder<'a> {
             {
                 return Ok(value);
             }
+        }
+        if let Some(value) = self.resolve_duplicate_key_column(qualifier, name)? {
+            return Ok(value);
         }
         let column_ref = self.scope().window_clause.unwrap_or(self.scope().clause);
         let outer_scopes = self.scopes.iter().rev().skip(1).filter(|scope| scope.clause == "field list");
@@ -556,59 +545,6 @@ impl<'a> Binder<'a> {
         self.scopes[at].alias_lookup = alias_use;
         self.scopes.extend(inner);
         Ok(Some(value))
-    }
-
-    /// Resolves a name in ON DUPLICATE KEY UPDATE to a column of the existing row or, through its alias, of
-    /// the new row.
-    fn resolve_duplicate_key_column(
-        &mut self,
-        qualifier: &[String],
-        name: &str,
-    ) -> SqlResult<Option<TypedExpr>> {
-        let Some(row) = &self.mode.duplicate else { return Ok(None) };
-        if !self.scope().tables.is_empty() {
-            return Ok(None);
-        }
-        let named =
-            Expr::synthetic(ExprKind::Column { qualifier: qualifier.to_vec(), name: name.to_owned() });
-        if let Some(position) = row.selected.iter().position(|(column, _)| *column == named) {
-            let (ty, position) = (row.selected[position].1.clone(), row.table.columns.len() + position);
-            let value = TypedExpr::new(Sql::from_bind(BindParameterSource::New(position)), ty);
-            return Ok(Some(value.with_coercibility(Coercibility::Implicit)));
-        }
-        let is_new_row =
-            matches!((qualifier, &row.alias), ([q], Some(alias)) if q.eq_ignore_ascii_case(alias));
-        if is_new_row || qualifier.is_empty() {
-            let renamed = row.alias_columns.iter().position(|c| c.eq_ignore_ascii_case(name));
-            if let Some(position) = renamed.and_then(|n| row.insert_columns.get(n).copied()) {
-                return Ok(Some(self.duplicate_key_row_value(position, true)));
-            }
-        }
-        let Some(ordinal) = row.table.column(name) else { return Ok(None) };
-        if is_new_row {
-            // The row alias exposes only the columns that the INSERT lists.
-            let given = row.insert_columns.contains(&ordinal);
-            return Ok(given.then(|| self.duplicate_key_row_value(ordinal, true)));
-        }
-        if qualifier.last().is_some_and(|q| *q != row.table.name) {
-            return Ok(None);
-        }
-        Ok(Some(self.duplicate_key_row_value(ordinal, false)))
-    }
-
-    /// Returns a column of the existing row or of the new row in ON DUPLICATE KEY UPDATE.
-    pub(crate) fn duplicate_key_row_value(&mut self, ordinal: usize, new: bool) -> TypedExpr {
-        let Some(row) = &self.mode.duplicate else { return TypedExpr::null(ColumnType::Null) };
-        self.output.accesses.record_column_read(
-            self.output.accesses.insert_target().as_ref(),
-            &row.table.columns[ordinal].name,
-        );
-        if !new && let Some((_, value)) = row.assigned.iter().rev().find(|a| a.0 == ordinal) {
-            return value.clone();
-        }
-        let bind = if new { BindParameterSource::New(ordinal) } else { BindParameterSource::Old(ordinal) };
-        TypedExpr::new(Sql::from_bind(bind), row.table.columns[ordinal].ty.clone())
-            .with_coercibility(Coercibility::Implicit)
     }
 
     /// Returns the text of an expression as the client wrote it.

@@ -2,7 +2,9 @@
 //! values.
 
 pub(crate) mod assignment;
+mod load_data;
 mod update;
+pub(crate) mod upsert;
 
 use std::sync::Arc;
 
@@ -11,27 +13,24 @@ use node_sql_catalog::catalog::{ColumnDefault, TableDef, ViewCheckOption};
 use node_sql_catalog::column_conversion::implicit_default;
 use node_sql_catalog::plan::{
     BindParameterSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue,
-    OnDuplicateKeyUpdate, Query, Statement, TableAccess, TableName, ViewOrPartitionChecks,
+    Query, Statement, TableAccess, TableName, ViewOrPartitionChecks,
 };
 use node_sql_parser::ast::{
-    self, Assignment, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
-    QualifiedName, QueryBody, RowSelectionClauses, SelectListItem, TableRef,
+    Expr, ExprKind, InsertStatement, InsertValues, QualifiedName, QueryBody, RowSelectionClauses,
+    SelectListItem, TableRef,
 };
-use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
-use super::binder::{Binder, OnDuplicateKeyContext, TargetTable};
+use super::binder::{Binder, TargetTable};
 use super::privileges::AccessedObjects;
 use super::scope::{
-    BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority, qualified_name,
-    table_matches,
+    BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority, table_matches,
 };
 use super::sql::{Sql, sql};
 use crate::expression::aggregates::has_aggregate;
-use crate::expression::coerce::integer_literal;
 use crate::expression::type_rules::{TypeClass, type_class};
-use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
+use crate::expression::typed_expr::TypedExpr;
 use crate::query::select::SelectOptions;
 
 use assignment::convert_hex_literals;
@@ -67,20 +66,20 @@ impl Binder<'_> {
         // Rows that an INSERT reads must not change before it commits, as with InnoDB's shared locks.
         self.mode.access = TableAccess::DmlSource;
         let mut all_columns = columns.clone();
-        let mut selected = Vec::new();
+        if let InsertValues::Rows(rows) = &insert.source {
+            if rows.iter().all(Vec::is_empty) && insert.columns.is_none() {
+                all_columns.clear();
+            }
+            let (id, alias, view) = (table.id, insert.table.name.clone(), view.clone());
+            self.mode.target_tables = vec![TargetTable { id, alias, view, statement: "INSERT" }];
+        }
+        let (on_duplicate, source_columns) = self.bind_on_duplicate(insert, &table, &all_columns)?;
         let source = match &insert.source {
             InsertValues::Rows(rows) => {
-                if rows.iter().all(Vec::is_empty) && insert.columns.is_none() {
-                    all_columns.clear();
-                }
-                let (id, alias, view) = (table.id, insert.table.name.clone(), view.clone());
-                self.mode.target_tables = vec![TargetTable { id, alias, view, statement: "INSERT" }];
                 InsertSource::Rows(self.bind_insert_rows(rows, &table, &all_columns)?)
             }
             InsertValues::Query(query) => {
-                let source_columns = referenced_source_columns(insert, &table);
-                self.check_duplicate_key_references(insert, query, &table, &source_columns)?;
-                let mut query = query.clone();
+                let mut query = upsert::without_parentheses(query).clone();
                 if let QueryBody::Select(select) = &mut query.body {
                     convert_hex_literals(
                         &mut select.items,
@@ -98,8 +97,7 @@ impl Binder<'_> {
                 }
                 let types: Vec<&ColumnType> = columns.iter().map(|c| &table.columns[*c].ty).collect();
                 let sql = self.coerce_rows_for_assignment(&query, &mut rows, &types);
-                let types = rows.columns.split_off(columns.len()).into_iter().map(|meta| meta.ty);
-                selected = source_columns.into_iter().zip(types).collect();
+                rows.columns.truncate(columns.len());
                 InsertSource::Select(self.finish_query(&sql, rows.columns))
             }
             InsertValues::File(file) if !file.local => return Err(SqlError::secure_file_priv_denied()),
@@ -108,7 +106,7 @@ impl Binder<'_> {
                 InsertSource::File { format: Box::new(file.format.clone()), fields, row }
             }
         };
-        let on_duplicate = self.bind_on_duplicate(insert, &table, &all_columns, selected)?;
+
         // For an INSERT into a view, the columns of `table` were renamed to the view's column names, so
         // reload the base table's real definition.
         let table = if view.is_some() { self.reload_table_definition(&table)? } else { table };
@@ -137,76 +135,6 @@ impl Binder<'_> {
         if kind == InsertKind::Replace {
             self.output.accesses.record_delete(target.as_ref(), false);
         }
-    }
-
-    /// Rejects references in ON DUPLICATE KEY UPDATE to columns of a grouped SELECT or UNION, and names that
-    /// are ambiguous with the target table.
-    fn check_duplicate_key_references(
-        &mut self,
-        insert: &InsertStatement,
-        query: &ast::Query,
-        table: &TableDef,
-        source_columns: &[Expr],
-    ) -> SqlResult<()> {
-        let grouped = |item: &SelectListItem| item.expr().is_some_and(has_aggregate);
-        let from = match &query.body {
-            QueryBody::Select(select) if select.group_by.is_empty() && !select.items.iter().any(grouped) => {
-                select.from.as_ref()
-            }
-            _ => None,
-        };
-        let Some(from) = from.filter(|_| !insert.on_duplicate.is_empty()) else {
-            return match source_columns.first().map(|column| &column.kind) {
-                Some(ExprKind::Column { qualifier, name }) => {
-                    Err(SqlError::unknown_column(qualified_name(qualifier, name), "field list"))
-                }
-                _ => Ok(()),
-            };
-        };
-        let scope = self.resolve_table_scope(from)?;
-        let ambiguous = duplicate_key_column_refs(insert).filter(|(_, qualifier, name)| {
-            qualifier.last().is_none_or(|table_name| *table_name == table.name)
-                && table.column(name).is_some()
-                && !matches!(scope.find_column(qualifier, name), Ok(None))
-        });
-        let ambiguous = ambiguous.last().map(|(_, qualifier, name)| qualified_name(qualifier, name));
-        ambiguous.map_or(Ok(()), |name| Err(SqlError::ambiguous_column(&name, "field list")))
-    }
-
-    /// Returns the target column of each LOAD DATA field, and the row that is built from the fields.
-    fn bind_load_data_row(
-        &mut self,
-        file: &LoadDataSource,
-        table: &Arc<TableDef>,
-        columns: &[usize],
-    ) -> SqlResult<(Vec<Option<usize>>, InsertRow)> {
-        let name = |column: &usize| table.columns[*column].name.as_str();
-        self.input.load_data_fields = match &file.fields {
-            Some(fields) => fields.clone(),
-            None => {
-                columns.iter().map(|column| IntoTarget::Local(Vec::new(), name(column).to_owned())).collect()
-            }
-        };
-        let mut row = Vec::with_capacity(columns.len());
-        for column in columns.iter().map(name) {
-            let set = file.set.iter().rev().find(|assignment| assignment.column.eq_ignore_ascii_case(column));
-            row.push(set.map_or_else(|| Expr::column(column), |assignment| assignment.value.clone()));
-        }
-        let row = self.bind_insert_row(&row, table, columns)?;
-        let column = |field: IntoTarget| match field {
-            IntoTarget::Local(_, name) => table.column(&name),
-            IntoTarget::User(_) | IntoTarget::File | IntoTarget::S3 => None,
-        };
-        Ok((std::mem::take(&mut self.input.load_data_fields).into_iter().map(column).collect(), row))
-    }
-
-    /// Returns the index of the LOAD DATA field that a column or user variable refers to.
-    pub(crate) fn load_data_field_index(&self, kind: &ExprKind) -> Option<usize> {
-        self.input.load_data_fields.iter().position(|field| match (field, kind) {
-            (IntoTarget::User(field), ExprKind::UserVar(name)) => field == name,
-            (IntoTarget::Local(_, field), ExprKind::Column { name, .. }) => field.eq_ignore_ascii_case(name),
-            _ => false,
-        })
     }
 
     fn reload_table_definition(&self, table: &TableDef) -> SqlResult<Arc<TableDef>> {
@@ -362,11 +290,22 @@ impl Binder<'_> {
         table: &Arc<TableDef>,
         columns: &[usize],
     ) -> SqlResult<InsertRow> {
-        let named = self.input.load_data_fields.is_empty() && row.iter().any(references_columns);
-        if named {
-            let scope = self.default_row_scope(table)?;
-            self.scopes.push(scope);
-        }
+        let has_subquery = |expr: &Expr| expr.contains(|part| part.subquery().is_some());
+        let may_read_row = row.iter().any(|expr| references_columns(expr) || has_subquery(expr));
+        let scope = may_read_row.then(|| self.default_row_scope(table)).transpose()?;
+        self.bind_row_in_scope(row, table, columns, scope)
+    }
+
+    /// Binds the values of a new row from left to right. `scope` has the columns' values before that, if they are read.
+    fn bind_row_in_scope(
+        &mut self,
+        row: &[Expr],
+        table: &Arc<TableDef>,
+        columns: &[usize],
+        scope: Option<Scope>,
+    ) -> SqlResult<InsertRow> {
+        let named = scope.is_some();
+        self.scopes.extend(scope);
         let mut cells = Vec::with_capacity(row.len());
         let (mut list, mut metas) = (Vec::new(), Vec::new());
         for (expr, &column) in row.iter().zip(columns) {
@@ -375,7 +314,8 @@ impl Binder<'_> {
                 cells.push(InsertValue::Default);
                 continue;
             }
-            if !named && let Some(bind) = self.bind_literal_or_parameter(&expr.kind, ty) {
+            let direct = self.bind_literal_or_parameter(&expr.kind, ty);
+            if !named && let Some(bind) = direct {
                 cells.push(InsertValue::Bound(bind));
                 continue;
             }
@@ -389,8 +329,10 @@ impl Binder<'_> {
                 self.scope_mut().tables[0].columns[column].sql =
                     saved.as_stored_in_column(&table.columns[column]);
             }
-            if let Some(value) = assigned.literal_value() {
-                cells.push(InsertValue::Bound(BindParameterSource::Constant(value.clone())));
+            if let Some(bind) =
+                direct.or_else(|| assigned.literal_value().cloned().map(BindParameterSource::Constant))
+            {
+                cells.push(InsertValue::Bound(bind));
                 continue;
             }
             cells.push(InsertValue::Expression(list.len()));
@@ -408,9 +350,6 @@ impl Binder<'_> {
     /// Binds an inserted literal or parameter directly, so that SQLite need not evaluate it. Most inserted
     /// values are of this kind.
     fn bind_literal_or_parameter(&mut self, kind: &ExprKind, ty: &ColumnType) -> Option<BindParameterSource> {
-        if let Some(field) = self.load_data_field_index(kind) {
-            return Some(BindParameterSource::Parameter(field));
-        }
         Some(BindParameterSource::Constant(match kind {
             _ if self.may_exceed_client_charset(kind, ty) => return None,
             ExprKind::Param(n) => {
@@ -463,69 +402,6 @@ impl Binder<'_> {
         }
     }
 
-    fn bind_on_duplicate(
-        &mut self,
-        insert: &InsertStatement,
-        table: &Arc<TableDef>,
-        columns: &[usize],
-        selected: Vec<(Expr, ColumnType)>,
-    ) -> SqlResult<Option<Box<OnDuplicateKeyUpdate>>> {
-        if insert.on_duplicate.is_empty() {
-            return Ok(None);
-        }
-        let (alias, alias_columns) = insert.row_alias.clone().unzip();
-        self.mode.duplicate = Some(OnDuplicateKeyContext {
-            table: table.clone(),
-            alias,
-            alias_columns: alias_columns.unwrap_or_default(),
-            insert_columns: columns.to_vec(),
-            assigned: Vec::new(),
-            selected,
-        });
-        self.scopes.push(Scope::new());
-        let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
-        for Assignment { column: name, value, .. } in &insert.on_duplicate {
-            let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
-            let target = self.output.accesses.insert_target();
-            self.output.accesses.require(target.as_ref(), &table.columns[ordinal].name, Privileges::UPDATE);
-            // Assigning DEFAULT to a generated column has no effect.
-            if table.columns[ordinal].generated.is_some() && value.kind == ExprKind::Default(None) {
-                continue;
-            }
-            // For an AUTO_INCREMENT column, NULL generates a value in a new row but becomes 0 in an existing
-            // one.
-            let is_auto_increment = table.columns[ordinal].auto_increment;
-            let assigned = match value.kind {
-                ExprKind::Default(None) if is_auto_increment => integer_literal(0),
-                _ => self.bind_assigned_value(table, ordinal, value)?,
-            };
-            let assigned = match is_auto_increment && assigned.nullable {
-                true => TypedExpr::new(sql!("ifnull({},0)", assigned.sql()), assigned.ty),
-                false => assigned,
-            };
-            let (assigned, saved) = self.split_assigned_value(assigned);
-            list.push(assigned.sql());
-            metas.push(ColumnMeta::expression(name.clone(), assigned.ty.clone()));
-            ordinals.push(ordinal);
-            let ty = &table.columns[ordinal].ty;
-            let column = TypedExpr::from_node(
-                TypedExprKind::DerivedColumn(saved.as_stored_in_column(&table.columns[ordinal])),
-                ty.clone(),
-            );
-            if let Some(row) = &mut self.mode.duplicate {
-                row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
-            }
-        }
-        self.scopes.pop();
-        self.mode.duplicate = None;
-        if list.is_empty() {
-            list.push(Sql::from(1));
-            metas.push(ColumnMeta::expression("1", ColumnType::BIGINT));
-        }
-        let values = self.finish_query(&sql!("SELECT {}", Sql::join(list, ",")), metas);
-        Ok(Some(Box::new(OnDuplicateKeyUpdate { columns: ordinals, values })))
-    }
-
     /// Records the target tables bound so far, so that later subqueries are not allowed to read them.
     pub(super) fn record_target_tables(&mut self) {
         let scope = self.scope();
@@ -565,6 +441,9 @@ impl Binder<'_> {
             .transpose()?;
         let filter = self.add_match_markers(filter);
         self.enter_clause("order clause", SelectAliasPriority::No);
+        if let Some(position) = rows.order_by.iter().find(|term| matches!(term.expr.kind, ExprKind::Int(_))) {
+            return Err(SqlError::unknown_column(self.source_text(&position.expr), "order clause"));
+        }
         let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));
         let sql = sql!(" FROM {}{}{}", from, Sql::clause("WHERE", filter.as_ref()), order);
         let limit = self.bind_limit(rows.limit.as_ref())?;
@@ -707,31 +586,6 @@ impl Binder<'_> {
             )),
         }
     }
-}
-
-/// Returns the column references in the values of ON DUPLICATE KEY UPDATE, each with its qualifier and name.
-fn duplicate_key_column_refs(insert: &InsertStatement) -> impl Iterator<Item = (&Expr, &[String], &str)> {
-    insert.on_duplicate.iter().flat_map(|it| it.value.subexpressions()).filter_map(|part| match &part.kind {
-        ExprKind::Column { qualifier, name } => Some((part, &**qualifier, &**name)),
-        _ => None,
-    })
-}
-
-/// Returns the columns of the source SELECT that ON DUPLICATE KEY UPDATE references.
-fn referenced_source_columns(insert: &InsertStatement, table: &TableDef) -> Vec<Expr> {
-    let mut found: Vec<Expr> = Vec::new();
-    for (column, qualifier, name) in duplicate_key_column_refs(insert) {
-        let is_target_column = match (qualifier.last(), &insert.row_alias) {
-            (Some(table_name), Some((alias, _))) if table_name.eq_ignore_ascii_case(alias) => true,
-            (Some(table_name), _) => *table_name == insert.table.name,
-            (None, Some((_, names))) if names.iter().any(|other| other.eq_ignore_ascii_case(name)) => true,
-            (None, _) => table.column(name).is_some(),
-        };
-        if !is_target_column && !found.contains(column) {
-            found.push(column.clone());
-        }
-    }
-    found
 }
 
 pub(crate) fn table_ref_for(table: &TableDef) -> TableRef {

@@ -61,9 +61,7 @@ impl Binder<'_> {
             self.operands.push(value.operand_properties());
             return Ok(value);
         }
-        if let Some(column) = self.functional_index_column(expr) {
-            return Ok(column);
-        }
+
         // An expression that the current ROLLUP level groups by keeps its value, even if it contains columns
         // that this level sets to NULL.
         let is_grouping_term = self.mode.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
@@ -90,28 +88,20 @@ impl Binder<'_> {
             return Err(SqlError::nested_too_deeply());
         }
         if self.mode.in_aggregate || !self.is_rolled_up(expr, &value) {
-            return Ok(value);
+            return Ok(self.functional_index_column(expr, &value).unwrap_or(value));
         }
         Ok(TypedExpr { nullable: true, ..value.with_sql(Sql::null()) })
     }
 
-    /// Returns the hidden column of a functional index on exactly this expression. Not used in the select
-    /// list, where the client would see the hidden column's name.
-    fn functional_index_column(&mut self, expr: &Expr) -> Option<TypedExpr> {
-        if self.indexed_expressions.is_empty() || self.scope().clause == "field list" {
-            return None;
-        }
-        let found = self.indexed_expressions.iter().find(|(indexed, ..)| indexed == expr);
-        let (alias, name) = found.map(|(_, alias, name)| (alias.clone(), name.clone()))?;
-        // The index's table may not be in scope here.
-        self.resolve_column(&[alias], &name).ok()
-    }
-
     /// Returns whether the expression is a GROUP BY term that is NULL at the current ROLLUP level.
     pub(crate) fn is_rolled_up(&self, expr: &Expr, value: &TypedExpr) -> bool {
-        let same =
-            |(term, sql): &(Expr, Sql)| term == expr || (value.is_table_column() && *sql == value.sql());
-        self.mode.rollup.as_ref().is_some_and(|rolled| rolled.rolled_up.iter().any(same))
+        let Some(level) = &self.mode.rollup else { return false };
+        // In a subquery, the same text may name other columns.
+        let is_own = level.depth == self.scopes.len();
+        level
+            .rolled_up
+            .iter()
+            .any(|(term, sql)| is_own && term == expr || !value.constant && *sql == value.sql())
     }
 
     fn bind_expr_kind(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
@@ -137,13 +127,11 @@ impl Binder<'_> {
                 Ok(TypedExpr::literal(Value::Text(text), ty.clone()))
             }
             ExprKind::Param(number) => Ok(self.bind_parameter(*number)),
-            kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. })
-                if !self.input.load_data_fields.is_empty() =>
-            {
-                self.bind_load_data_reference(kind)
-            }
+
             ExprKind::Column { qualifier, name } => self.resolve_column(qualifier, name),
-            ExprKind::UserVar(name) => Ok(self.bind_user_variable(name)),
+            ExprKind::UserVar(name) => {
+                Ok(self.load_data_field(name).unwrap_or_else(|| self.bind_user_variable(name)))
+            }
             ExprKind::Assign(name, value) => self.bind_variable_assignment(name, value),
             ExprKind::SysVar(scope, name) => self.bind_system_variable(*scope, name),
             ExprKind::Not(inner) => {
@@ -288,18 +276,6 @@ impl Binder<'_> {
         }
         let value = self.bind_expr(expr)?;
         Ok(if value.ty == ColumnType::Json { value.as_number().as_boolean() } else { value.as_boolean() })
-    }
-
-    /// Binds a column or user variable in the SET clause of LOAD DATA, where it can name an input field.
-    fn bind_load_data_reference(&mut self, kind: &ExprKind) -> SqlResult<TypedExpr> {
-        match (self.load_data_field_index(kind), kind) {
-            (Some(field), _) => Ok(self.unconverted_parameter(field)),
-            (None, ExprKind::Column { name, .. }) => Err(SqlError::unknown_column(name, "field list")),
-            (None, ExprKind::UserVar(name)) => Ok(self.bind_user_variable(name)),
-            _ => {
-                Err(SqlError::internal("a LOAD DATA field reference is neither a column nor a user variable"))
-            }
-        }
     }
 
     /// Binds `@name := value`.

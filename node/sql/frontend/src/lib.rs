@@ -157,10 +157,7 @@ pub fn translate_for_column(
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
     let mut binder = binder::Binder::new(ctx, text);
-    binder.mode.duplicate = Some(binder::OnDuplicateKeyContext {
-        table: table.clone(),
-        ..binder::OnDuplicateKeyContext::default()
-    });
+    binder.mode.duplicate = Some(dml::upsert::OnDuplicateKeyContext::for_row_of(table));
     binder.scopes.push(scope::Scope::new());
     let mut value = binder.bind_expr(&expr)?;
     if let Some(column) = column {

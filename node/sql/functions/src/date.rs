@@ -274,7 +274,11 @@ pub(super) fn read_datetime_allow_zeros(
     at: usize,
     ctx: &SessionContext,
 ) -> FunctionResult<DateTime> {
-    match parse_zero_date(&datetime_arg_text(args, at, ctx)?, AllowedZeroDates::ZEROS) {
+    let text = datetime_arg_text(args, at, ctx)?;
+    // The number 0 is the zero date, but the string is not.
+    match parse_zero_date(&text, AllowedZeroDates::ZEROS)
+        .filter(|_| text != "0" || !matches!(args.get(at), Cell::Text(_)))
+    {
         Some(zero) => Ok(zero),
         None => read_datetime(args, at, ctx),
     }

@@ -13,7 +13,7 @@ use node_sql_types::literals::quote_identifier;
 use node_sql_types::types::{ColumnMeta, ColumnType};
 
 use super::columns::check_column_name;
-use crate::binder::{Binder, BoundCte};
+use crate::binder::Binder;
 use crate::expression::functions::is_builtin;
 use crate::scope::{Scope, ScopeTable};
 
@@ -584,9 +584,8 @@ impl ViewPrinter<'_, '_> {
     fn print_table_ref(&mut self, table: &TableRef) -> Option<String> {
         Some(match table {
             TableRef::Table { name, alias, partitions, hints } if partitions.is_empty() => {
-                let is_named = |named: &BoundCte| named.name.eq_ignore_ascii_case(&name.name);
                 let default = self.binder.ctx.session.database.as_ref();
-                let default = default.filter(|_| !self.binder.ctes.iter().any(is_named));
+                let default = default.filter(|_| self.binder.find_cte(name).is_none());
                 let database = database_prefix(name.database.as_ref().or(default));
                 let alias = alias.as_ref().filter(|alias| **alias != name.name);
                 let alias = alias.map(|alias| format!(" {}", quote_identifier(alias)));

@@ -145,9 +145,7 @@ impl Binder<'_> {
     pub(super) fn check_view_is_updatable(&self, tables: &TableRef, statement: &str) -> SqlResult<()> {
         let TableRef::Table { name, alias, .. } = tables else { return Ok(()) };
         // A common table expression has no database, and needs no privilege.
-        if name.database.is_none()
-            && self.ctes.iter().any(|named| named.name.eq_ignore_ascii_case(&name.name))
-        {
+        if self.find_cte(name).is_some() {
             return Ok(());
         }
         if self.resolve_visible_table(statement, name)?.view.as_ref().is_some_and(|view| !view.updatable) {

@@ -38,6 +38,25 @@ impl Binder<'_> {
         Ok(Some(self.compare_values(BinaryOp::Equal, &column, &value)?.sql()))
     }
 
+    /// In a condition or in ORDER BY, returns the hidden column of a functional index that has the value of `expr`.
+    pub(super) fn functional_index_column(&self, expr: &Expr, value: &TypedExpr) -> Option<TypedExpr> {
+        let scope = self.scope();
+        self.indexed_expressions.iter().filter(|(indexed, ..)| indexed == expr).find_map(
+            |(_, alias, position)| {
+                let source = scope.tables.iter().position(|table| table.sql == *alias)?;
+                // The same text may name another table's columns, or variables.
+                let is_foreign = |part: &Expr| {
+                    part.column_name().is_some()
+                        && self.find_column_ref(part).is_none_or(|(table, _)| table != source)
+                };
+                let is_usable = matches!(scope.clause, "where clause" | "on clause" | "order clause")
+                    && !value.has_extended_scale()
+                    && !expr.contains(is_foreign);
+                is_usable.then(|| scope.tables[source].column(*position))
+            },
+        )
+    }
+
     /// Returns an indexed generated column that equals each value that `expr` equals.
     fn indexed_generated_column(&mut self, expr: &Expr) -> SqlResult<Option<TypedExpr>> {
         // In an outer join, the column could be NULL although the expression is not.

@@ -1,8 +1,9 @@
 //! Binding of WITH clauses, including recursive common table expressions.
 
 use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::name_case::fold_name;
 use node_sql_parser::ast::{
-    Cte, JoinKind, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
+    Cte, JoinKind, QualifiedName, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, flags};
@@ -56,6 +57,17 @@ impl Binder<'_> {
         Ok(sql!("{} {} ", word, Sql::join(parts, ", ")))
     }
 
+    /// Returns the position of the CTE that a table name refers to. Unlike in MySQL, the name may differ in case,
+    /// unless there is a table with that name.
+    pub(crate) fn find_cte(&self, name: &QualifiedName) -> Option<usize> {
+        if name.database.is_some() {
+            return None;
+        }
+        let similar = self.ctes.iter().rposition(|cte| cte.name.eq_ignore_ascii_case(&name.name))?;
+        let exact = self.ctes.iter().rposition(|cte| names_cte(name, &cte.name));
+        exact.or_else(|| self.resolve_table(name).is_err().then_some(similar))
+    }
+
     /// Binds a recursive CTE. An extra last column, `level`, counts iterations so that runaway recursion can
     /// be stopped; see `next_level`. That column has a collation under which all values are equal, so that
     /// UNION still removes duplicate rows from different iterations.
@@ -66,7 +78,14 @@ impl Binder<'_> {
         while let QueryBody::Set { op: SetOp::Union, all, left, right } = first
             && (reads_table(left, name) || reads_table(right, name))
         {
-            steps.push((*all, &**right));
+            // A UNION DISTINCT also applies to the members before it.
+            let last_is_all = steps.first().map_or(*all, |(all, _)| *all);
+            if last_is_all && !all {
+                return Err(SqlError::unsupported(
+                    "recursive query blocks with UNION DISTINCT then UNION ALL, in recursive Common Table Expression",
+                ));
+            }
+            steps.push((last_is_all, &**right));
             first = left;
         }
         if !matches!(cte.query.body, QueryBody::Set { .. }) {
@@ -271,13 +290,15 @@ fn subquery_reads_table(body: &QueryBody, name: &str) -> bool {
 
 fn from_contains_table(from: &TableRef, name: &str) -> bool {
     match from {
-        TableRef::Table { name: table, .. } => {
-            table.database.is_none() && table.name.eq_ignore_ascii_case(name)
-        }
+        TableRef::Table { name: table, .. } => names_cte(table, name),
         TableRef::Derived { query, .. } => reads_table(&query.body, name),
         TableRef::Join { left, right, .. } => {
             from_contains_table(left, name) || from_contains_table(right, name)
         }
         TableRef::JsonTable { .. } => false,
     }
+}
+
+fn names_cte(table: &QualifiedName, cte: &str) -> bool {
+    table.database.is_none() && table.name == fold_name(cte.to_owned())
 }

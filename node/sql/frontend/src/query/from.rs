@@ -9,7 +9,7 @@ use node_sql_catalog::plan::{ExplainTable, TableAccess};
 use node_sql_functions::JsonTableSpec;
 use node_sql_parser::ast::{
     BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, LockWaitPolicy, LockingClause,
-    QualifiedName, Query, QueryBody, SelectListItem, Statement, TableRef,
+    QualifiedName, Query, QueryBody, Select, SelectListItem, Statement, TableRef,
 };
 use node_sql_parser::{parse_expression_text, parse_view};
 use node_sql_types::collation::Collation;
@@ -23,6 +23,7 @@ use crate::ddl::views::invalid_view_error;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
+use crate::expression::windows::find_window_function;
 use crate::privileges::{AccessedObjects, TableUsage};
 use crate::scope::{BaseTable, ColumnOrigin, Scope, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
@@ -159,6 +160,9 @@ impl Binder<'_> {
         let mut table = ScopeTable::derived(alias, &name, &metas);
         for (n, column) in table.columns.iter_mut().enumerate() {
             (column.sql, column.source) = (json_row_element(&name, n), ColumnOrigin::Computed);
+            if type_class(&column.ty) == TypeClass::Blob {
+                column.sql = sql!("CAST({} AS BLOB)", &column.sql);
+            }
         }
         self.add_table(table)?;
         let rows = serde_json::to_string(rows).map_err(SqlError::internal)?;
@@ -193,9 +197,8 @@ impl Binder<'_> {
     ) -> SqlResult<Sql> {
         let visible_name = alias.unwrap_or(&name.name);
         let sql_name = self.new_alias("t");
-        if name.database.is_none()
-            && let Some(named) = self.ctes.iter_mut().rev().find(|n| n.name.eq_ignore_ascii_case(&name.name))
-        {
+        if let Some(position) = self.find_cte(name) {
+            let named = &mut self.ctes[position];
             named.reference_count += 1;
             let sql = named.sql.clone();
             let (table, depends) =
@@ -245,10 +248,10 @@ impl Binder<'_> {
             _ => self.filter_by_partitions(&scope_table, &sql, partitions)?,
         };
         self.add_table(ScopeTable { partitions: partitions.to_vec(), ..scope_table })?;
-        for column in &table.columns {
+        for (position, column) in table.columns.iter().enumerate() {
             if let Some(expression) = column.functional_index_expression() {
                 let expression = parse_expression_text(expression)?;
-                self.indexed_expressions.push((expression, visible_name.to_owned(), column.name.clone()));
+                self.indexed_expressions.push((expression, sql_name.clone(), position));
             }
         }
         Ok(sql)
@@ -357,6 +360,7 @@ impl Binder<'_> {
             _ => None,
         };
         let accesses = std::mem::replace(&mut self.output.accesses, AccessedObjects::for_view(list));
+        let (rollup, duplicate) = (self.mode.rollup.take(), self.mode.duplicate.take());
         let locals = std::mem::take(&mut self.input.locals);
         let definer = match view.invoker {
             true => self.mode.definer.clone(),
@@ -383,6 +387,7 @@ impl Binder<'_> {
             self.mode.outermost_view = None;
         }
         self.mode.view_depth -= 1;
+        (self.mode.rollup, self.mode.duplicate) = (rollup, duplicate);
         (self.scopes, self.ctes, self.input.text, self.mode.database) = (scopes, named, text, database);
         (self.input.locals, self.mode.definer, self.input.collation) = (locals, definer, collation);
         let accesses = std::mem::replace(&mut self.output.accesses, accesses);
@@ -627,11 +632,13 @@ pub(crate) fn where_subquery_reads_own_table(body: &QueryBody) -> bool {
     select.filter.as_ref().is_some_and(|filter| filter.contains(|expr| expr.subquery().is_some_and(reads)))
 }
 
-/// Returns whether a view's query could be updatable: a single SELECT with FROM, and without WITH, LIMIT or
-/// ROLLUP.
+/// Returns whether a view's query could be updatable: a single SELECT with FROM, and without WITH, LIMIT,
+/// ROLLUP or window functions.
 pub(crate) fn may_be_updatable(query: &Query) -> bool {
+    let has_window = |select: &Select| select.exprs().any(|expr| find_window_function(expr).is_some());
     let is_plain = query.with.queries.is_empty() && query.limit.is_none();
-    is_plain && matches!(&query.body, QueryBody::Select(select) if select.from.is_some() && !select.rollup)
+    is_plain
+        && matches!(&query.body, QueryBody::Select(select) if select.from.is_some() && !select.rollup && !has_window(select))
 }
 
 /// Returns whether a FROM element has no outer join, so that its tables can be joined in any order.

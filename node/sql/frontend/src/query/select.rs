@@ -73,6 +73,8 @@ pub(crate) struct SelectContext<'a> {
     pub(crate) recursion: Option<RecursiveMember<'a>>,
     /// With ROLLUP: the number of GROUP BY terms used at this level.
     pub(crate) rollup_level: Option<usize>,
+    /// With ROLLUP: the number of select items, at the end of the list, that come from ORDER BY.
+    pub(crate) sort_key_count: usize,
 }
 
 /// Describes the CTE of which a SELECT is a recursive member.
@@ -155,10 +157,12 @@ impl Binder<'_> {
         options: SelectOptions,
     ) -> SqlResult<BoundQuery> {
         reject_into(query)?;
-        let (aggregate, duplicate) =
-            (std::mem::take(&mut self.mode.in_aggregate), self.mode.duplicate.take());
+        let aggregate = std::mem::take(&mut self.mode.in_aggregate);
+        // An aggregate reads the rows before ROLLUP sets their columns to NULL.
+        let rollup = self.mode.rollup.take_if(|_| aggregate);
         let selected = self.bind_nested_query(options.scalar, |binder| binder.bind_query(query, options))?;
-        (self.mode.in_aggregate, self.mode.duplicate) = (aggregate, duplicate);
+        self.mode.in_aggregate = aggregate;
+        self.mode.rollup = rollup.or(self.mode.rollup.take());
         Ok(selected)
     }
 
@@ -339,7 +343,7 @@ impl Binder<'_> {
             None => Vec::new(),
         };
         self.bind_named_windows(select)?;
-        let mut items = self.bind_grouped_select_list(select)?;
+        let mut items = self.bind_grouped_select_list(select, context.sort_key_count)?;
         let saving = self.save_volatile_aliases(select, &mut items)?;
         let mut clauses = self.bind_trailing_clauses(select, context, &items, from, filter)?;
         if !saving.is_empty() {
@@ -575,7 +579,7 @@ impl Binder<'_> {
         let from = self
             .wrap_in_ordered_subquery(&sql!("{}{}{}", &clauses.from, filter, &clauses.order), &clauses.limit);
         self.enter_clause("field list", SelectAliasPriority::No);
-        let items = self.bind_select_list(select)?;
+        let items = self.bind_select_list(select, 0)?;
         let each = |(n, item): (usize, &BoundSelectItem)| {
             sql!("{} AS c{}", as_query_column(item.value.sql(), &item.value.ty), n)
         };

@@ -10,7 +10,7 @@ use node_sql_types::types::ColumnType;
 
 use super::grouping::unique_keys;
 use crate::binder::Binder;
-use crate::expression::functions::is_volatile;
+use crate::expression::functions::{is_builtin, is_volatile};
 use crate::expression::typed_expr::TypedExpr;
 use crate::scope::ColumnRef;
 use crate::sql::Sql;
@@ -19,7 +19,7 @@ impl Binder<'_> {
     /// Returns the equalities implied by a SELECT's WHERE clause and its inner join conditions.
     pub(crate) fn infer_equalities(&mut self, from: &TableRef, filter: Option<&Expr>) -> SqlResult<Vec<Sql>> {
         let mut conditions = Vec::from_iter(filter);
-        collect_join_conditions(from, &mut conditions);
+        self.collect_join_conditions(from, 0, &mut conditions);
         let (mut explicit, mut computed) = (Vec::new(), Vec::new());
         for part in conditions.into_iter().flat_map(|condition| condition.split_operands(BinaryOp::And)) {
             let ExprKind::Binary(BinaryOp::Equal, left, right) = &part.kind else { continue };
@@ -52,12 +52,40 @@ impl Binder<'_> {
                         .contains(|part| self.find_column_ref(part).is_some_and(|column| column.0 == key.0))
                     {
                         let value = self.bind_expr(value)?;
-                        found.push(self.build_equality(key, &value)?);
+                        let column = self.column_expr_at(key);
+                        // Strings that are equal in the column's collation may differ in another one.
+                        if column.collation().is_none_or(|own| {
+                            value.collation().is_some() && own == self.common_collation(&[&column, &value])
+                        }) {
+                            found.push(self.build_equality(key, &value)?);
+                        }
                     }
                 }
             }
         }
         Ok(found)
+    }
+
+    /// Collects the ON conditions that hold for every result row of a join, and whose names have the same meaning in
+    /// WHERE. `first` is the position of the join's first table.
+    fn collect_join_conditions<'e>(&self, from: &'e TableRef, first: usize, found: &mut Vec<&'e Expr>) {
+        let TableRef::Join { left, right, kind, condition } = from else { return };
+        if *kind != JoinKind::Right {
+            self.collect_join_conditions(left, first, found);
+        }
+        if *kind != JoinKind::Left {
+            self.collect_join_conditions(right, first + table_count(left), found);
+        }
+        if let (JoinKind::Inner, JoinCondition::On(condition)) = (kind, condition) {
+            let tables = first..first + table_count(from);
+            let is_foreign = |part: &Expr| {
+                part.column_name().is_some()
+                    && self.find_column_ref(part).is_none_or(|(table, _)| !tables.contains(&table))
+            };
+            found.extend(
+                condition.split_operands(BinaryOp::And).into_iter().filter(|term| !term.contains(is_foreign)),
+            );
+        }
     }
 
     fn build_equality(&mut self, column: ColumnRef, value: &TypedExpr) -> SqlResult<Sql> {
@@ -91,7 +119,9 @@ impl Binder<'_> {
             ExprKind::Int(_) | ExprKind::Decimal(_) | ExprKind::Str(_) | ExprKind::Negate(_) => {}
             ExprKind::Binary(op, ..) => deterministic &= !op.is_comparison() && !op.is_logical(),
             ExprKind::Function(call) => {
-                deterministic &= call.database.is_none() && !is_volatile(&call.name, call.args.len());
+                deterministic &= call.database.is_none()
+                    && is_builtin(&call.name)
+                    && !is_volatile(&call.name, call.args.len());
             }
             _ => deterministic = false,
         });
@@ -113,16 +143,9 @@ fn equivalence_classes(explicit: &[(ColumnRef, ColumnRef)]) -> Vec<Vec<ColumnRef
     all
 }
 
-/// Collects the ON conditions that hold for every result row of a join.
-fn collect_join_conditions<'e>(from: &'e TableRef, found: &mut Vec<&'e Expr>) {
-    let TableRef::Join { left, right, kind, condition } = from else { return };
-    if *kind != JoinKind::Right {
-        collect_join_conditions(left, found);
-    }
-    if *kind != JoinKind::Left {
-        collect_join_conditions(right, found);
-    }
-    if let (JoinKind::Inner, JoinCondition::On(condition)) = (kind, condition) {
-        found.push(condition);
+fn table_count(from: &TableRef) -> usize {
+    match from {
+        TableRef::Join { left, right, .. } => table_count(left) + table_count(right),
+        _ => 1,
     }
 }

@@ -12,6 +12,7 @@ use crate::expression::windows::find_window_function;
 use crate::privileges::ColumnSource;
 use crate::query::grouping::first_value_in_group;
 use crate::scope::ColumnRef;
+use crate::scope::SelectAliasPriority;
 use crate::sql::Sql;
 
 /// One result column of a SELECT: an expression, or a column that `*` expanded to.
@@ -33,17 +34,25 @@ impl BoundSelectItem {
 
 impl Binder<'_> {
     /// Binds the select list. Columns that can have several values in a group take the first row's value.
-    pub(super) fn bind_grouped_select_list(&mut self, select: &Select) -> SqlResult<Vec<BoundSelectItem>> {
-        let items = self.bind_select_list(select)?;
+    pub(super) fn bind_grouped_select_list(
+        &mut self,
+        select: &Select,
+        sort_key_count: usize,
+    ) -> SqlResult<Vec<BoundSelectItem>> {
+        let items = self.bind_select_list(select, sort_key_count)?;
         let arbitrary = self.nondeterministic_columns(select, &items);
         if arbitrary.is_empty() {
             return Ok(items);
         }
         self.scope_mut().nondeterministic_columns = arbitrary;
-        self.bind_select_list(select)
+        self.bind_select_list(select, sort_key_count)
     }
 
-    pub(super) fn bind_select_list(&mut self, select: &Select) -> SqlResult<Vec<BoundSelectItem>> {
+    pub(super) fn bind_select_list(
+        &mut self,
+        select: &Select,
+        sort_key_count: usize,
+    ) -> SqlResult<Vec<BoundSelectItem>> {
         let mut items = Vec::new();
         let scope = self.scope_mut();
         scope.aliases.clear();
@@ -52,7 +61,10 @@ impl Binder<'_> {
         // In a view that is merged into the outer query, a plain column counts as read, for privilege checks,
         // only if the outer statement uses it.
         let defers = self.output.accesses.defers_column_reads_of(select);
-        for item in &select.items {
+        for (position, item) in select.items.iter().enumerate() {
+            let is_sort_key = position + sort_key_count >= select.items.len();
+            self.scope_mut().alias_lookup =
+                if is_sort_key { SelectAliasPriority::AfterColumns } else { SelectAliasPriority::No };
             self.scope_mut().item_number = items.len() + 1;
             let deferred = defers && item.expr().is_none_or(|expr| self.find_column_ref(expr).is_some());
             let muted = self

@@ -7,7 +7,7 @@ use node_sql_types::types::{ColumnMeta, flags};
 use super::order::{order_clause, order_term};
 use super::{BoundQuery, SelectContext};
 use crate::binder::{Binder, RollupLevel};
-use crate::expression::type_rules::collate_clause;
+use crate::expression::type_rules::{collate_clause, is_enum_or_set};
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::windows::find_window_function;
 use crate::sql::{Sql, sql};
@@ -22,7 +22,9 @@ impl Binder<'_> {
         if items.chain(order_by.iter().map(|item| &item.expr)).find_map(find_window_function).is_some() {
             return self.bind_rollup_with_windows(select, query);
         }
-        let aliases: Vec<String> = select.items.iter().filter_map(SelectListItem::alias).collect();
+        let name =
+            |item: &SelectListItem| item.alias().or_else(|| Some(item.expr()?.column_name()?.to_owned()));
+        let aliases: Vec<String> = select.items.iter().filter_map(name).collect();
         let position_of = |term: &Expr, columns: &[ColumnMeta]| match &term.kind {
             ExprKind::Int(n) => Some(usize::try_from(*n).unwrap_or(0).wrapping_sub(1)),
             ExprKind::Column { qualifier, name }
@@ -44,7 +46,11 @@ impl Binder<'_> {
         for grouped in (0..=terms).rev() {
             let part = self.bind_select(
                 select,
-                SelectContext { rollup_level: Some(grouped), ..SelectContext::default() },
+                SelectContext {
+                    rollup_level: Some(grouped),
+                    sort_key_count: count,
+                    ..SelectContext::default()
+                },
             )?;
             parts.push(part.sql);
             if columns.is_empty() {
@@ -107,10 +113,13 @@ impl Binder<'_> {
         let mut terms = self.resolve_rollup_terms(select)?;
         let rolled_up = terms.split_off(grouped);
         let grouped = terms.iter().map(|(expr, _)| expr.clone()).collect();
-        let mut keys: Vec<(TypedExpr, bool)> = terms.into_iter().map(|(_, value)| (value, false)).collect();
+        let mut keys: Vec<(TypedExpr, bool)> = terms
+            .into_iter()
+            .map(|(_, value)| (if is_enum_or_set(&value.ty) { value.as_number() } else { value }, false))
+            .collect();
         keys.extend(rolled_up.iter().map(|(_, value)| (TypedExpr::null(value.ty.clone()), true)));
         let rolled_up = rolled_up.into_iter().map(|(expr, value)| (expr, value.sql())).collect();
-        self.mode.rollup = Some(RollupLevel { rolled_up, grouped });
+        self.mode.rollup = Some(RollupLevel { rolled_up, grouped, depth: self.scopes.len() });
         Ok(keys)
     }
 }
