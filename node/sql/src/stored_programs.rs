@@ -83,7 +83,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
                 let text = "Cannot change the sql_log_bin inside a stored function or trigger";
                 Err(SqlError::new(1695, text))
             }
-            SetItem::Variable { scope, name, value } => {
+            SetItem::Variable { scope, name, value, .. } => {
                 let value = evaluate(value)?.map_or(AssignedValue::Default, AssignedValue::Value);
                 session().set_variable(*scope, name, value)
             }

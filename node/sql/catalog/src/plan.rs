@@ -570,8 +570,8 @@ pub enum VariableScope {
 /// One assignment of a SET statement. Names are lowercase, and variable names omit the `@`.
 #[derive(Clone, Debug)]
 pub enum SetItem {
-    /// A system variable.
-    Variable { scope: VariableScope, name: String, value: SetValue },
+    /// A system variable. A one-shot assignment applies only to the next transaction.
+    Variable { scope: VariableScope, name: String, value: SetValue, is_one_shot: bool },
     /// A user variable, `@name`.
     User { name: String, value: SetValue },
     /// A local variable of the enclosing stored program.

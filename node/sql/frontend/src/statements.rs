@@ -12,7 +12,7 @@ use node_sql_catalog::plan::{
 };
 use node_sql_parser::ast::{
     AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, QualifiedName, Query as AstQuery, QueryBody,
-    Select, SelectListItem, SetAssignment, Statement as Ast,
+    Select, SelectListItem, SetAssignment, Statement as Ast, VariablePrefix,
 };
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_database_name, check_name, check_table_name};
@@ -461,29 +461,24 @@ impl Binder<'_> {
                 };
                 SetItem::User { name, value: value? }
             }
-            SetAssignment::System(scope, name, value) => {
+            SetAssignment::System { scope, prefix, name, value } => {
                 let (qualifier, last) = match name.split_once('.') {
                     Some((row, column)) => (vec![row.to_owned()], column),
                     None => (Vec::new(), name.as_str()),
                 };
-                if let Some(local) = self.find_local_variable(&qualifier, last) {
+                if let Some(local) =
+                    self.find_local_variable(&qualifier, last).filter(|_| prefix == VariablePrefix::None)
+                {
                     let value = match value {
                         None => SetValue::Default,
-                        // Only system variables accept a bare word as a string value.
-                        Some(Expr { kind: ExprKind::Str(word), start, end })
-                            if self.input.text.get(start..end) == Some(&word) =>
-                        {
-                            self.bind_set_expression(
-                                Expr { start, end, ..Expr::column(&word) },
-                                &local.column.ty,
-                            )?
-                        }
                         Some(value) => self.bind_set_expression(value, &local.column.ty)?,
                     };
                     return Ok(SetItem::Local { target: AssignmentTarget::Local(local.slot), value });
                 }
                 let value = value.map_or(Ok(SetValue::Default), |value| self.bind_set_value(value))?;
-                SetItem::Variable { scope, name, value }
+                let is_one_shot = prefix == VariablePrefix::AtSigns
+                    && matches!(&*name, "transaction_isolation" | "transaction_read_only");
+                SetItem::Variable { scope, name, value, is_one_shot }
             }
         })
     }
@@ -498,7 +493,11 @@ impl Binder<'_> {
             ExprKind::Null => Value::Null,
             ExprKind::Bool(value) => Value::Int(i64::from(value)),
             ExprKind::Int(value) if i64::try_from(value).is_ok() => Value::Int(value as i64),
-            ExprKind::Column { qualifier, name } if qualifier.is_empty() => Value::Text(name),
+            ExprKind::Column { qualifier, name }
+                if qualifier.is_empty() && self.find_local_variable(&[], &name).is_none() =>
+            {
+                Value::Text(name)
+            }
             _ => return self.bind_set_expression(value, &ColumnType::Null),
         }))
     }

@@ -139,7 +139,7 @@ fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Stat
     let not_allowed = |construct: &str| Err(SqlError::not_allowed_in_function_or_trigger(construct));
     let results = || Err(SqlError::sp_no_retset(kind));
     let autocommit =
-        |part: &SetAssignment| matches!(part, SetAssignment::System(_, name, _) if name == "autocommit");
+        |part: &SetAssignment| matches!(part, SetAssignment::System { name, .. } if name == "autocommit");
     match statement {
         _ if matches!(word, "FLUSH" | "RESET") => not_allowed(word),
         _ if word == "CHECKSUM" => results(),

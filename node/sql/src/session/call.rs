@@ -92,12 +92,11 @@ impl StatementRunner for ProcedureRunner<'_> {
             | Statement::Explain(ExplainStatement { into: None, .. }) => {
                 self.session.execute_statement(statement, values, self.sink)
             }
-            Statement::Execute { .. } => self.session.execute_statement(
+            _ => self.session.execute_statement(
                 statement,
                 values,
                 &mut ResultSetsOnlySink { sink: self.sink, in_result_set: false },
             ),
-            _ => self.session.execute_statement(statement, values, &mut DiscardSink),
         }
     }
     fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {

@@ -91,8 +91,8 @@ impl Session {
             }
             Statement::Set(items) if items.iter().filter_map(SetItem::query).any(needs_writer) => {
                 let is_local = |item: &SetItem| match item {
-                    SetItem::Variable { scope, name, .. } => {
-                        *scope == VariableScope::Global || name == READ_CONSISTENCY
+                    SetItem::Variable { scope, name, is_one_shot, .. } => {
+                        *scope == VariableScope::Global || name == READ_CONSISTENCY || *is_one_shot
                     }
                     _ => false,
                 };

@@ -61,12 +61,13 @@ impl Session {
 
     fn set_item(&mut self, item: &SetItem, assigned: Option<Value>) -> SqlResult<()> {
         match item {
-            SetItem::Variable { scope, name, .. } => {
-                self.set_variable(
-                    *scope,
-                    name,
-                    assigned.map_or(AssignedValue::Default, AssignedValue::Value),
-                )?;
+            SetItem::Variable { scope, name, is_one_shot, .. } => {
+                let to = assigned.map_or(AssignedValue::Default, AssignedValue::Value);
+                if *is_one_shot {
+                    self.set_for_next_transaction(name, to)?;
+                } else {
+                    self.set_variable(*scope, name, to)?;
+                }
             }
             SetItem::User { name, value } => {
                 let ty = value.user_variable_type();
@@ -122,6 +123,7 @@ impl Session {
         self.check_isolation_assignment(name, &to)?;
         let before = self.autocommit();
         self.context.session.lock().set_variable(scope, name, to)?;
+        self.clear_one_shot_settings(scope, name == "transaction_isolation", name == "transaction_read_only");
         if scope == VariableScope::Global {
             self.context.instance.host.on_global_variable_set(&self.context.instance.variables);
         }
@@ -130,6 +132,25 @@ impl Session {
             self.commit()?;
         }
         Ok(())
+    }
+
+    /// Executes `SET @@transaction_isolation` or `SET @@transaction_read_only`.
+    fn set_for_next_transaction(&mut self, name: &str, to: AssignedValue) -> SqlResult<()> {
+        let mut variables = self.context.session.lock().variables.clone();
+        variables.set(VariableScope::Session, name, to)?;
+        if name == "transaction_isolation" {
+            self.set_transaction(None, Some(variables.isolation()), None)
+        } else {
+            self.set_transaction(None, None, Some(variables.is_enabled("transaction_read_only")))
+        }
+    }
+
+    /// Applies a session-level setting to the next transaction, in place of an earlier one-shot setting.
+    fn clear_one_shot_settings(&mut self, scope: VariableScope, isolation: bool, read_only: bool) {
+        if scope == VariableScope::Session && !self.transaction.is_explicit {
+            self.transaction.next_isolation.take_if(|_| isolation);
+            self.transaction.next_read_only.take_if(|_| read_only);
+        }
     }
 
     pub(super) fn set_transaction(
@@ -151,11 +172,7 @@ impl Session {
             return Ok(());
         };
         self.check_scope_allowed(scope)?;
-        // A session-level setting overrides an earlier one for the next transaction.
-        if scope == VariableScope::Session && !self.transaction.is_explicit {
-            self.transaction.next_isolation = self.transaction.next_isolation.filter(|_| isolation.is_none());
-            self.transaction.next_read_only = self.transaction.next_read_only.filter(|_| read_only.is_none());
-        }
+        self.clear_one_shot_settings(scope, isolation.is_some(), read_only.is_some());
         let mut session = self.context.session.lock();
         if let Some(level) = isolation {
             session.variables.set_isolation(scope, level)?;

@@ -185,11 +185,27 @@ pub enum ShowKind {
 #[derive(Clone, Debug, PartialEq)]
 pub enum SetAssignment {
     /// A system variable's scope, name and value. `None` means DEFAULT.
-    System(VariableScope, String, Option<Expr>),
+    System {
+        scope: VariableScope,
+        prefix: VariablePrefix,
+        name: String,
+        value: Option<Expr>,
+    },
     User(String, Expr),
     /// SET NAMES if the flag is true. Otherwise SET CHARACTER SET, which gives literals the database's
     /// character set.
     Names(CollationSpec, bool),
+}
+
+/// What precedes a variable's name in SET.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VariablePrefix {
+    /// Nothing, so the name can be a local variable.
+    None,
+    /// Only `@@`.
+    AtSigns,
+    /// A scope, as in `SESSION name` or `@@session.name`.
+    Scope,
 }
 
 /// The ALGORITHM, DEFINER and SQL SECURITY clauses of a view or stored program.

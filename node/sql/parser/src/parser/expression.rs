@@ -19,6 +19,19 @@ use crate::functions::is_reserved_function_name;
 use crate::lexer::{TokenKind, syntax_error, unescape_invalid_utf8};
 use crate::literals::{canonical_temporal_literal, fraction_digits};
 
+/// The functions that can be called without parentheses.
+pub(super) const NILADIC_FUNCTIONS: &[&str] = &[
+    "CURRENT_TIMESTAMP",
+    "CURRENT_DATE",
+    "CURRENT_TIME",
+    "CURRENT_USER",
+    "LOCALTIME",
+    "LOCALTIMESTAMP",
+    "UTC_DATE",
+    "UTC_TIME",
+    "UTC_TIMESTAMP",
+];
+
 /// The longest AND or OR chain that is built as a left-deep tree. Longer chains are balanced to limit their
 /// depth.
 const MAX_LINEAR_CHAIN: usize = 8;
@@ -407,10 +420,7 @@ impl Parser<'_> {
                 let base = self.parse_binary_operators(min_precedence, max_precedence, Self::parse_unary)?;
                 return Ok(ExprKind::DateAdd(Box::new(base), interval, false));
             }
-            "CURRENT_TIMESTAMP" | "CURRENT_DATE" | "CURRENT_TIME" | "CURRENT_USER" | "LOCALTIME"
-            | "LOCALTIMESTAMP" | "UTC_DATE" | "UTC_TIME" | "UTC_TIMESTAMP"
-                if !called =>
-            {
+            name if !called && NILADIC_FUNCTIONS.contains(&name) => {
                 ExprKind::Function(Box::new(new_function_call(&upper.to_ascii_lowercase(), Vec::new())))
             }
             "CASE" | "DEFAULT" | "MATCH" => return self.skip_token().parse_keyword_expr(&upper),

@@ -13,8 +13,9 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
+use super::expression::NILADIC_FUNCTIONS;
 use crate::ast::{
-    CollationSpec, Expr, ExprKind, IntoTarget, SetAssignment, ShowKind, ShowStatement, Statement,
+    CollationSpec, Expr, IntoTarget, SetAssignment, ShowKind, ShowStatement, Statement, VariablePrefix,
 };
 use crate::identifiers::{canonical_database, check_database_name};
 use crate::lexer::TokenKind;
@@ -494,9 +495,12 @@ impl Parser<'_> {
             self.expect_assignment_op()?;
             return Ok(SetAssignment::User(name, self.parse_expr()?));
         }
+        let (mut prefix, mut own_scope) = (VariablePrefix::None, None);
         let name = if *self.peek() == TokenKind::AtAt {
             let (own, name) = self.skip_token().parse_system_variable()?;
-            *scope = own.unwrap_or(VariableScope::Session);
+            prefix = if own.is_some() { VariablePrefix::Scope } else { VariablePrefix::AtSigns };
+            // Unlike a keyword, this scope does not extend to later assignments.
+            own_scope = own.or(Some(VariableScope::Session));
             name
         } else {
             let assigned = self.is_op_at(1, "=") || self.is_op_at(1, ":=");
@@ -504,6 +508,7 @@ impl Parser<'_> {
                 && let Some(word) =
                     self.skip_any_keyword(&["GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"])
             {
+                prefix = VariablePrefix::Scope;
                 *scope = if matches!(word, "SESSION" | "LOCAL") {
                     VariableScope::Session
                 } else {
@@ -517,7 +522,12 @@ impl Parser<'_> {
             name.to_ascii_lowercase()
         };
         self.expect_assignment_op()?;
-        Ok(SetAssignment::System(*scope, name, self.parse_set_value()?))
+        Ok(SetAssignment::System {
+            scope: own_scope.unwrap_or(*scope),
+            prefix,
+            name,
+            value: self.parse_set_value()?,
+        })
     }
 
     /// Parses the value of a system variable: an expression, or a bare word such as `ON` or `utf8mb4`.
@@ -530,9 +540,9 @@ impl Parser<'_> {
             if self.skip_word("DEFAULT") {
                 return Ok(None);
             }
-            if !self.is_any_keyword(&["NULL", "TRUE", "FALSE"]) {
+            if !self.is_any_keyword(&["NULL", "TRUE", "FALSE"]) && !self.is_any_keyword(NILADIC_FUNCTIONS) {
                 self.advance();
-                return Ok(Some(Expr { kind: ExprKind::Str(word.clone()), start, end: self.end() }));
+                return Ok(Some(Expr { start, end: self.end(), ..Expr::column(word) }));
             }
         }
         self.parse_expr().map(Some)
