@@ -58,7 +58,14 @@ impl Binder<'_> {
     /// a position that refers to `*`.
     pub(crate) fn resolve_group_term<'e>(&self, select: &'e Select, term: &'e Expr) -> Option<&'e Expr> {
         let item = match &term.kind {
-            ExprKind::Int(n) => usize::try_from(*n).ok().and_then(|n| select.items.get(n.wrapping_sub(1))),
+            ExprKind::Int(n) => {
+                let width = |item: &SelectListItem| match item {
+                    SelectListItem::Star(qualifier) => self.scope().expand_star(qualifier).len(),
+                    SelectListItem::Expr(..) => 1,
+                };
+                let mut columns = select.items.iter().flat_map(|item| std::iter::repeat_n(item, width(item)));
+                usize::try_from(*n).ok().and_then(|n| columns.nth(n.checked_sub(1)?))
+            }
             ExprKind::Column { qualifier, name }
                 if qualifier.is_empty() && !self.is_unambiguous_column(name) =>
             {
@@ -280,16 +287,20 @@ impl Binder<'_> {
     pub(crate) fn nondeterministic_columns(
         &self,
         select: &Select,
+        order_by: &[OrderItem],
         items: &[BoundSelectItem],
     ) -> Vec<ColumnRef> {
         let scope = self.scope();
-        let extreme = |item: &BoundSelectItem| item.expr.as_ref().is_some_and(has_min_or_max);
-        if self.input.only_full_group_by
-            && !scope.column_uses.iter().any(|column_use| column_use.is_any_value)
-            || select.group_by.is_empty()
-            || !scope.has_aggregates
-            || !items.iter().any(extreme)
-        {
+        let allows_them = !self.input.only_full_group_by
+            || scope.column_uses.iter().any(|column_use| column_use.is_any_value);
+        // In a subquery, the aggregate may belong to an outer query.
+        let is_grouped = !select.group_by.is_empty() || scope.has_aggregates || self.scopes.len() == 1;
+        let mut exprs = items
+            .iter()
+            .filter_map(|item| item.expr.as_ref())
+            .chain(&select.having)
+            .chain(order_by.iter().map(|term| &term.expr));
+        if !allows_them || !is_grouped || !exprs.any(has_min_or_max) {
             return Vec::new();
         }
         let determined =
@@ -440,7 +451,7 @@ impl Binder<'_> {
 }
 
 fn has_min_or_max(expr: &Expr) -> bool {
-    expr.contains_call(|call| matches!(&*call.name, "min" | "max"))
+    expr.contains_call(|call| call.over.is_none() && matches!(&*call.name, "min" | "max"))
 }
 
 /// Returns the columns of each unique index that is NOT NULL and has no prefixes.

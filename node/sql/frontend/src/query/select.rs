@@ -343,7 +343,7 @@ impl Binder<'_> {
             None => Vec::new(),
         };
         self.bind_named_windows(select)?;
-        let mut items = self.bind_grouped_select_list(select, context.sort_key_count)?;
+        let mut items = self.bind_grouped_select_list(select, context)?;
         let saving = self.save_volatile_aliases(select, &mut items)?;
         let mut clauses = self.bind_trailing_clauses(select, context, &items, from, filter)?;
         if !saving.is_empty() {

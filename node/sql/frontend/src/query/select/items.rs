@@ -6,6 +6,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::ColumnMeta;
 
+use super::SelectContext;
 use crate::binder::Binder;
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::windows::find_window_function;
@@ -37,15 +38,16 @@ impl Binder<'_> {
     pub(super) fn bind_grouped_select_list(
         &mut self,
         select: &Select,
-        sort_key_count: usize,
+        context: SelectContext<'_>,
     ) -> SqlResult<Vec<BoundSelectItem>> {
-        let items = self.bind_select_list(select, sort_key_count)?;
-        let arbitrary = self.nondeterministic_columns(select, &items);
+        let order_by = context.query.map_or(&[][..], |query| &query.order_by);
+        let items = self.bind_select_list(select, context.sort_key_count)?;
+        let arbitrary = self.nondeterministic_columns(select, order_by, &items);
         if arbitrary.is_empty() {
             return Ok(items);
         }
         self.scope_mut().nondeterministic_columns = arbitrary;
-        self.bind_select_list(select, sort_key_count)
+        self.bind_select_list(select, context.sort_key_count)
     }
 
     pub(super) fn bind_select_list(
