@@ -159,6 +159,7 @@ impl DdlExecutor<'_> {
                     name: name.table.clone(),
                     auto_increment: None,
                     foreign_keys: Vec::new(),
+                    triggers: Vec::new(),
                     ..model
                 };
                 if !temporary {

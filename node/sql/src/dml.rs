@@ -149,6 +149,16 @@ impl<'a> DmlExecutor<'a> {
         }
     }
 
+    /// Computes the generated columns for a trigger or a default. They are computed again, and checked, afterwards.
+    fn precompute_generated_columns(&self, table: &Arc<TableDef>, row: &mut [Value]) -> SqlResult<()> {
+        self.with_row_expressions(table, |rules| {
+            let Some(rules) = rules else { return Ok(()) };
+            let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
+            let mut fit = |value, column: &ColumnDef| convert_silently(value, column, self.zone);
+            rules.compute_generated_columns(self.engine, table, row, &shown, &mut fit)
+        })
+    }
+
     /// Runs the table's triggers for an event on one row. BEFORE triggers may modify `new`.
     fn fire_triggers(
         &self,
@@ -162,17 +172,8 @@ impl<'a> DmlExecutor<'a> {
         if !table.triggers.iter().any(fires) {
             return Ok(());
         }
-        if before
-            && event != TriggerEvent::Delete
-            && table.columns.iter().any(|column| column.generated.is_some())
-        {
-            self.with_row_expressions(table, |rules| {
-                let Some(rules) = rules else { return Ok(()) };
-                let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
-                // They are computed again, and checked, after the triggers.
-                let mut fit = |value, column: &ColumnDef| convert_silently(value, column, self.zone);
-                rules.compute_generated_columns(self.engine, table, new, &shown, &mut fit)
-            })?;
+        if before && event != TriggerEvent::Delete {
+            self.precompute_generated_columns(table, new)?;
         }
         let programs = self.catalog.triggers(table)?;
         let _using = self.engine.mark_tables_in_use(std::iter::once(table.id));

@@ -146,7 +146,8 @@ impl DmlExecutor<'_> {
                 continue;
             }
             let missing = || missing_parent_error(table, key);
-            let parent = self.catalog.table(&key.parent_database, &key.parent_table)?.ok_or_else(missing)?;
+            let parent =
+                self.catalog.permanent_table(&key.parent_database, &key.parent_table)?.ok_or_else(missing)?;
             self.engine.lock_table(&parent, MetadataLockMode::Read)?;
             let index = find_supporting_index(&parent, &column_ordinals(&parent, &key.parent_columns))
                 .ok_or_else(missing)?;

@@ -96,6 +96,12 @@ pub struct ColumnDef {
 pub const FUNCTIONAL_COLUMN_PREFIX: &str = "!hidden!";
 
 impl ColumnDef {
+    /// Names ignore case, except in the expression of a functional index, which may contain strings.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.name.eq_ignore_ascii_case(name)
+            && (self.name == name || self.functional_index_expression().is_none())
+    }
+
     /// Returns the indexed expression if this is the hidden column of a functional index.
     pub fn functional_index_expression(&self) -> Option<&str> {
         self.name.strip_prefix(FUNCTIONAL_COLUMN_PREFIX)
@@ -588,7 +594,7 @@ impl TableDef {
     }
     /// Returns the ordinal of a column, matching its name case-insensitively.
     pub fn column(&self, name: &str) -> Option<usize> {
-        self.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name))
+        self.columns.iter().position(|column| column.has_name(name))
     }
     pub fn index(&self, name: &str) -> Option<&IndexDef> {
         self.indexes.iter().find(|i| i.name.eq_ignore_ascii_case(name))

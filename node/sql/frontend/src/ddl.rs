@@ -23,12 +23,12 @@ use node_sql_catalog::plan::{
     TableReference,
 };
 use node_sql_catalog::schema::indexes::{
-    build_index_def, check_key_lengths, check_key_part, non_redundant_indexes,
+    build_index_def, check_key_lengths, check_key_part, longest_prefix, non_redundant_indexes,
 };
 use node_sql_catalog::schema::multi_valued;
 use node_sql_parser::ast::{
-    AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName,
-    Query, TableElement, TableOptions, ViewOrProgramOptions,
+    AlterItem, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName, Query,
+    TableElement, TableOptions, ViewOrProgramOptions,
 };
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_table_name, contains_ignore_case};
@@ -347,7 +347,7 @@ impl Binder<'_> {
 
     pub(crate) fn bind_alter_table(&mut self, name: &QualifiedName, items: Vec<AlterItem>) -> SqlResult<Ddl> {
         let table = self.resolve_table(name)?;
-        let mut collation = table.collation;
+        let (collation, is_converted) = altered_collation(&table, &items)?;
         let mut actions = Vec::new();
         let mut keys = table.foreign_keys.clone();
         let mut added = TableDef { database: table.database.clone(), ..TableDef::default() };
@@ -386,7 +386,6 @@ impl Binder<'_> {
                 AlterItem::Options(options) => {
                     self.check_table_options(&options, &table.name)?;
                     if let Some(chosen) = options.collation.resolve()? {
-                        collation = chosen;
                         actions.push(AlterAction::Collation(chosen));
                     }
                     actions.extend(options.comment.map(AlterAction::Comment));
@@ -397,7 +396,7 @@ impl Binder<'_> {
                         actions.push(AlterAction::Options(others.collect()));
                     }
                 }
-                AlterItem::Convert(spec) => collation = convert_table_charset(&table, &spec, &mut actions)?,
+                AlterItem::Convert(_) => actions.push(AlterAction::Collation(collation)),
                 AlterItem::OrderBy(columns) => {
                     // Rows are always stored in key order, so ORDER BY is only validated.
                     let unknown = columns.iter().find(|column| table.column(column).is_none());
@@ -414,8 +413,11 @@ impl Binder<'_> {
                     };
                     actions.push(AlterAction::SetDefault { column, default });
                 }
-                AlterItem::Action(action) => actions.push(action),
+                AlterItem::Action(action) => actions.push(resolve_dropped_constraint(&table, action)),
             }
+        }
+        if is_converted {
+            convert_table_charset(&table, collation, &mut actions);
         }
         self.add_altered_timestamp_defaults(&table, &mut actions)?;
         check_modified_key_lengths(&table, &actions)?;
@@ -495,52 +497,63 @@ impl Binder<'_> {
         table: &TableDef,
         actions: Vec<AlterAction>,
     ) -> SqlResult<Vec<AlterAction>> {
-        let mut all = Vec::with_capacity(actions.len());
-        for action in actions {
-            let mut dropped_columns = Vec::new();
-            match &action {
-                AlterAction::AddIndex(index) => {
-                    for column in self.functional_index_columns(table, index)? {
-                        // Another index in this statement may already have added the column.
-                        let adds_column = |action: &AlterAction| matches!(action, AlterAction::AddColumn(other, _) if other.name == column.name);
-                        if !all.iter().any(adds_column) {
-                            all.push(AlterAction::AddColumn(column, ColumnPosition::Default));
-                        }
+        let (mut draft, mut indexes) = (table.clone(), Vec::new());
+        for action in &actions {
+            match action {
+                AlterAction::AddColumn(column, _) => draft.columns.push(column.clone()),
+                AlterAction::ModifyColumn { old_name, column, .. } => {
+                    if let Some(position) = table.column(old_name) {
+                        draft.columns[position] = column.clone();
                     }
                 }
-                AlterAction::DropIndex { name, .. } => {
-                    let others =
-                        || table.indexes.iter().filter(|other| !other.name.eq_ignore_ascii_case(name));
-                    for ordinal in table.index(name).map(|index| index.columns.clone()).unwrap_or_default() {
-                        let column = &table.columns[ordinal];
-                        if column.functional_index_expression().is_some()
-                            && !others().any(|other| other.columns.contains(&ordinal))
-                        {
-                            dropped_columns.push(AlterAction::DropColumn { name: column.name.clone() });
-                        }
-                    }
-                }
+                AlterAction::AddIndex(index) => indexes.push(index),
                 _ => {}
             }
-            all.push(action);
-            all.extend(dropped_columns);
         }
-        Ok(all)
+        let mut hidden = Vec::new();
+        for index in &indexes {
+            for column in self.functional_index_columns(&draft, index)? {
+                draft.columns.push(column.clone());
+                hidden.push(AlterAction::AddColumn(column, ColumnPosition::Default));
+            }
+        }
+        for (position, column) in table
+            .columns
+            .iter()
+            .enumerate()
+            .filter(|(_, column)| column.functional_index_expression().is_some())
+        {
+            let is_used = table
+                .indexes
+                .iter()
+                .any(|index| index.columns.contains(&position) && !drops_index(&actions, &index.name))
+                || indexes.iter().flat_map(|index| &index.columns).any(|(name, _)| *name == column.name);
+            if !is_used {
+                hidden.push(AlterAction::DropColumn { name: column.name.clone() });
+            }
+        }
+        Ok([actions, hidden].concat())
     }
 }
 
 /// Plans CONVERT TO CHARACTER SET: changes the collation of every string column, and widens TEXT types so
 /// that their contents still fit.
-fn convert_table_charset(
-    table: &TableDef,
-    spec: &CollationSpec,
-    actions: &mut Vec<AlterAction>,
-) -> SqlResult<Collation> {
-    let chosen = spec.resolve_or(table.collation)?;
+fn convert_table_charset(table: &TableDef, chosen: Collation, actions: &mut Vec<AlterAction>) {
+    for action in actions.iter_mut() {
+        if let AlterAction::AddColumn(column, _) | AlterAction::ModifyColumn { column, .. } = action {
+            column.ty = with_collation(column.ty.clone(), chosen);
+        }
+    }
     for mut column in
         table.columns.iter().filter(|column| column.functional_index_expression().is_none()).cloned()
     {
-        let Some(before) = column.ty.collation() else { continue };
+        let is_replaced = actions.iter().any(|action| match action {
+            AlterAction::DropColumn { name } | AlterAction::ModifyColumn { old_name: name, .. } => {
+                name.eq_ignore_ascii_case(&column.name)
+            }
+            _ => false,
+        });
+        let Some(before) = column.ty.collation().filter(|_| !is_replaced) else { continue };
         if let ColumnType::Text { kind, .. } = &mut column.ty
             && chosen.max_char_bytes() > before.max_char_bytes()
         {
@@ -552,10 +565,37 @@ fn convert_table_charset(
         }
         column.ty = with_collation(column.ty, chosen);
         let old_name = column.name.clone();
-        actions.push(AlterAction::ModifyColumn { old_name, column, position: ColumnPosition::Default });
+        // Clauses such as RENAME COLUMN apply to the converted column.
+        actions.insert(0, AlterAction::ModifyColumn { old_name, column, position: ColumnPosition::Default });
     }
-    actions.push(AlterAction::Collation(chosen));
-    Ok(chosen)
+}
+
+/// Returns the table's new default collation, which applies to all clauses, and whether CONVERT TO sets it.
+fn altered_collation(table: &TableDef, items: &[AlterItem]) -> SqlResult<(Collation, bool)> {
+    let mut collation = table.collation;
+    for item in items {
+        match item {
+            AlterItem::Convert(spec) => return Ok((spec.resolve_or(table.collation)?, true)),
+            AlterItem::Options(options) => collation = options.collation.resolve()?.unwrap_or(collation),
+            _ => {}
+        }
+    }
+    Ok((collation, false))
+}
+
+/// Turns DROP CONSTRAINT of a primary key or unique index into DROP INDEX.
+fn resolve_dropped_constraint(table: &TableDef, action: AlterAction) -> AlterAction {
+    let mut others =
+        table.checks.iter().map(|check| &check.name).chain(table.foreign_keys.iter().map(|key| &key.name));
+    match action {
+        AlterAction::DropConstraint { name, check: false }
+            if table.index(&name).is_some_and(|index| index.unique)
+                && !others.any(|other| other.eq_ignore_ascii_case(&name)) =>
+        {
+            AlterAction::DropIndex { name, if_exists: false }
+        }
+        action => action,
+    }
 }
 
 fn add_column(table: &mut TableDef, column: ColumnDef) -> SqlResult<()> {
@@ -616,10 +656,8 @@ fn check_modified_key_lengths(table: &TableDef, actions: &[AlterAction]) -> SqlR
         for index in table.indexes.iter().filter(stays) {
             let is = |ordinal: &usize| table.columns[*ordinal].name.eq_ignore_ascii_case(old_name);
             if let Some(part) = index.columns.iter().position(is) {
-                // Check the prefix length only for TEXT and BLOB columns; other columns are checked at their
-                // full length.
                 let prefix = index.prefixes.get(part).copied().flatten();
-                check_key_part(column, prefix.filter(|_| column.ty.is_lob()))?;
+                check_key_part(column, prefix.filter(|prefix| *prefix <= longest_prefix(&column.ty)))?;
             }
         }
     }

@@ -6,7 +6,7 @@ use node_sql_catalog::catalog::{
 };
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
 use node_sql_catalog::schema::fulltext::TokenizerOptions;
-use node_sql_catalog::schema::indexes::check_key_lengths;
+use node_sql_catalog::schema::indexes::{check_key_lengths, longest_prefix};
 use node_sql_catalog::schema::stored_statistics::StoredStatistics;
 use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
 use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
@@ -619,7 +619,9 @@ pub(super) fn set_columns(table: &mut TableDef, columns: Vec<ColumnDef>) {
     for index in &mut table.indexes {
         let kept: Vec<(usize, usize)> =
             index.columns.iter().enumerate().filter_map(|(part, old)| Some((part, position(old)?))).collect();
-        let prefix = |(part, _): &(usize, usize)| index.prefixes.get(*part).copied().flatten();
+        let prefix = |(part, ordinal): &(usize, usize)| {
+            index.prefix_length(*part).filter(|prefix| *prefix <= longest_prefix(&columns[*ordinal].ty))
+        };
         let prefixes: Vec<Option<u32>> = kept.iter().map(prefix).collect();
         index.prefixes = if prefixes.iter().any(Option::is_some) { prefixes } else { Vec::new() };
         if !index.descending.is_empty() {

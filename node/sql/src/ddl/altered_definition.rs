@@ -79,7 +79,7 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
         move_column(&mut columns, id, position, &old.name)?;
     }
     for (ordinal, column) in columns.iter().enumerate() {
-        if columns[..ordinal].iter().any(|other| other.name.eq_ignore_ascii_case(&column.name)) {
+        if columns[..ordinal].iter().any(|other| other.has_name(&column.name)) {
             return Err(SqlError::duplicate_column(&column.name));
         }
     }

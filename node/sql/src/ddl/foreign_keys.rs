@@ -337,7 +337,7 @@ impl DdlExecutor<'_> {
         new.foreign_keys = keys;
         for key in &new.foreign_keys {
             check_nullable(new, key)?;
-            let parent = self.catalog.table(&key.parent_database, &key.parent_table)?;
+            let parent = self.catalog.permanent_table(&key.parent_database, &key.parent_table)?;
             let own = references_table(key, new);
             if let Some(parent) = parent.as_deref().filter(|_| !own).or(own.then_some(&*new)) {
                 self.check_changed_types(new, key, parent)?;

@@ -15,7 +15,7 @@ use node_sql_frontend::{
 };
 use node_sql_parser::{assign_subpartitions, numbered_partitions};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::quote_string;
+use node_sql_types::literals::{quote_string, upper_hex};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
@@ -221,7 +221,9 @@ impl DdlExecutor<'_> {
             push_key(&fitting, &column.ty, None, &mut key);
             *value = match &fitting {
                 Value::Text(written) => quote_string(written),
-                Value::Bytes(bytes) => quote_string(&String::from_utf8_lossy(bytes)),
+                Value::Bytes(bytes) => {
+                    str::from_utf8(bytes).map_or_else(|_| format!("0x{}", upper_hex(bytes)), quote_string)
+                }
                 other => other.display().unwrap_or_else(|| "NULL".to_owned()),
             };
         }

@@ -253,6 +253,12 @@ impl DmlExecutor<'_> {
             });
         }
         for position in computed {
+            for earlier in (0..position).filter(|earlier| table.columns[*earlier].generated.is_some()) {
+                if self.is_read_by_row_expressions(table, earlier)? {
+                    self.precompute_generated_columns(table, &mut row)?;
+                    break;
+                }
+            }
             let shown = row_in_time_zone(table, &row, self.zone).into_owned();
             let value = self.with_row_expressions(table, |rules| match rules {
                 Some(rules) => rules.evaluate_default(self.engine, position, &shown),

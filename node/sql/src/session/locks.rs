@@ -310,7 +310,7 @@ impl Session {
                 }
             }
             for key in &table.foreign_keys {
-                if let Some(parent) = view.table(&key.parent_database, &key.parent_table)? {
+                if let Some(parent) = view.permanent_table(&key.parent_database, &key.parent_table)? {
                     lock_set.add_table(&parent, MetadataLockMode::ReadOnly);
                 }
             }

@@ -36,6 +36,18 @@ fn key_too_long_error(max_bytes: usize) -> SqlError {
     SqlError::new(1071, format!("Specified key was too long; max key length is {max_bytes} bytes"))
 }
 
+/// Returns the longest index prefix that a type allows, which is 0 unless it is a string type.
+pub fn longest_prefix(ty: &ColumnType) -> u32 {
+    match ty {
+        ColumnType::Char { length, .. }
+        | ColumnType::VarChar { length, .. }
+        | ColumnType::Binary(length)
+        | ColumnType::VarBinary(length) => *length,
+        ColumnType::Text { .. } | ColumnType::Blob(_) => u32::MAX,
+        _ => 0,
+    }
+}
+
 /// Validates a key part's type, length and prefix as MySQL does. Returns its length in bytes.
 pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usize> {
     if let Some(ty) = &column.array_element {
@@ -64,14 +76,7 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
         (ty @ (ColumnType::VarChar { .. } | ColumnType::VarBinary(_)), None) => ty.key_bytes() - 2,
         (ty, None) => ty.key_bytes(),
         (ty, Some(prefix)) => {
-            let longest = match ty {
-                ColumnType::Char { length, .. } | ColumnType::VarChar { length, .. } => *length,
-                ColumnType::Binary(length) | ColumnType::VarBinary(length) => *length,
-                ColumnType::Geometry { .. } => 0,
-                _ if large => u32::MAX,
-                _ => 0,
-            };
-            if prefix > longest {
+            if prefix > longest_prefix(ty) {
                 let text = "Incorrect prefix key; the used key part isn't a string, the used length is longer than the key part, or the storage engine doesn't support unique prefix keys";
                 return Err(SqlError::new(1089, text));
             }

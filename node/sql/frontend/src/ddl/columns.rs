@@ -149,8 +149,9 @@ impl Binder<'_> {
             Some(ColumnDefault::CurrentTimestamp) if !timestamp => {
                 return Err(SqlError::invalid_default(name));
             }
-            Some(ColumnDefault::Literal(_)) if column.ty.is_lob() => {
-                return Err(SqlError::blob_cant_have_default(name));
+            Some(ColumnDefault::Literal(text)) if column.ty.is_lob() => {
+                let is_ignored = text.is_empty() && !self.ctx.session.variables.is_strict();
+                return if is_ignored { Ok(None) } else { Err(SqlError::blob_cant_have_default(name)) };
             }
             Some(ColumnDefault::Literal(text)) => text,
             other => return Ok(other.clone()),

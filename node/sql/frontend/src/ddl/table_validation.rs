@@ -188,7 +188,11 @@ fn check_depends_only_on_row(
             owner.check_volatile_function(&call.name)
         }
         ExprKind::Column { qualifier, name } => match table.column(name) {
-            Some(read) if qualifier.last().is_none_or(|qualifier_table| *qualifier_table == table.name) => {
+            // An existing table may have been renamed.
+            Some(read)
+                if table.id != 0
+                    || qualifier.last().is_none_or(|qualifier_table| *qualifier_table == table.name) =>
+            {
                 check_column_computed_earlier(&table.columns[read], read < position, owner)
             }
             _ => Err(owner.unknown_column_error(&qualified_name(qualifier, name))),

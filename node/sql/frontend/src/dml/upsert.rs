@@ -34,12 +34,14 @@ pub(crate) struct OnDuplicateKeyContext {
     /// passed after the columns of the new row.
     selected: Vec<Expr>,
     source: Scope,
+    /// Set for an expression of the table's definition, which may still have an earlier name of the table.
+    ignores_qualifiers: bool,
 }
 
 impl OnDuplicateKeyContext {
     /// Creates a context in which names refer only to an existing row.
     pub(crate) fn for_row_of(table: &Arc<TableDef>) -> Self {
-        Self { table: table.clone(), ..Self::default() }
+        Self { table: table.clone(), ignores_qualifiers: true, ..Self::default() }
     }
 }
 
@@ -92,6 +94,7 @@ impl Binder<'_> {
             assigned: Vec::new(),
             selected: Vec::new(),
             source: self.resolve_source_scope(&insert.source)?,
+            ignores_qualifiers: false,
         });
         self.scopes.push(Scope::new());
         let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
@@ -178,7 +181,7 @@ impl Binder<'_> {
             let given = row.insert_columns.contains(&ordinal);
             return Ok(given.then(|| self.duplicate_key_row_value(ordinal, true)));
         }
-        if qualifier.last().is_some_and(|q| *q != row.table.name) {
+        if !row.ignores_qualifiers && qualifier.last().is_some_and(|q| *q != row.table.name) {
             return Ok(None);
         }
         Ok(Some(self.duplicate_key_row_value(ordinal, false)))

@@ -52,7 +52,10 @@ impl Binder<'_> {
                 let is_usable = matches!(scope.clause, "where clause" | "on clause" | "order clause")
                     && !value.has_extended_scale()
                     && !expr.contains(is_foreign);
-                is_usable.then(|| scope.tables[source].column(*position))
+                // The column keeps its type when ALTER TABLE changes those that the expression reads.
+                let kind = |ty: &ColumnType| (ty.storage_class(), ty.decimals(), ty.collation());
+                Some(scope.tables[source].column(*position))
+                    .filter(|column| is_usable && kind(&column.ty) == kind(&value.ty))
             },
         )
     }

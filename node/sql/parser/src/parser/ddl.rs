@@ -306,10 +306,7 @@ impl Parser<'_> {
     /// Parses an index column or expression. Returns its name, its prefix length and whether it is DESC.
     fn parse_key_part(&mut self) -> SqlResult<((String, Option<u32>), bool)> {
         if self.is_op("(") {
-            let name = self.in_parens(|p| {
-                let start = p.start();
-                Ok(format!("{FUNCTIONAL_COLUMN_PREFIX}{}", &p.text[start..p.parse_expr()?.end]))
-            })?;
+            let name = format!("{FUNCTIONAL_COLUMN_PREFIX}{}", self.parse_expression_source()?);
             return Ok(((name, None), self.parse_sort_direction()));
         }
         let name = self.parse_identifier()?;

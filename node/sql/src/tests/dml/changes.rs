@@ -248,3 +248,12 @@ fn invalid_values_are_rejected_or_truncated_with_mysqls_messages() {
         "Note,1292,Incorrect date value: '2001-02-03 04:05:06' for column 'w' at row 1"
     );
 }
+
+#[test]
+fn load_data_assignments_read_converted_columns_and_other_tables() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(20), z INT DEFAULT 5); CREATE TABLE codes (code CHAR(1), id INT); INSERT INTO codes VALUES ('b', 42)");
+    let load = "LOAD DATA LOCAL INFILE 'x' INTO TABLE t (id, @c, @c) SET k = (SELECT id FROM codes WHERE code = @c), s = CONCAT(id, '-', k + z)";
+    client.load(load, "007\ta\tb\n").expect("loaded");
+    assert_eq!(client.rows("SELECT * FROM t"), "7,42,7-47,5");
+}
