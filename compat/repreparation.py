@@ -57,7 +57,9 @@ def random_template(rng: random.Random) -> str:
     )
 
 
-def run(server: Server, session: Connection, sql: str, executions: list[list[Parameter]], *, is_binary: bool) -> list[object]:
+def run(
+    server: Server, session: Connection, sql: str, executions: list[list[Parameter]], *, is_binary: bool
+) -> list[object]:
     """Returns the error code or the rows after each execution. Changes are rolled back."""
     handle, outcomes = binary_protocol.prepare(session, sql), list[object]()
     session.query(f'PREPARE s FROM "{sql}"')
