@@ -620,7 +620,10 @@ pub(super) fn set_columns(table: &mut TableDef, columns: Vec<ColumnDef>) {
         let kept: Vec<(usize, usize)> =
             index.columns.iter().enumerate().filter_map(|(part, old)| Some((part, position(old)?))).collect();
         let prefix = |(part, ordinal): &(usize, usize)| {
-            index.prefix_length(*part).filter(|prefix| *prefix <= longest_prefix(&columns[*ordinal].ty))
+            let prefix = index.prefix_length(*part)?;
+            let fits = |column: &ColumnDef| prefix <= longest_prefix(&column.ty);
+            // Earlier releases kept prefixes that did not fit the type, and the stored entries depend on them.
+            (fits(&columns[*ordinal]) || !fits(&table.columns[index.columns[*part]])).then_some(prefix)
         };
         let prefixes: Vec<Option<u32>> = kept.iter().map(prefix).collect();
         index.prefixes = if prefixes.iter().any(Option::is_some) { prefixes } else { Vec::new() };
@@ -631,4 +634,22 @@ pub(super) fn set_columns(table: &mut TableDef, columns: Vec<ColumnDef>) {
     }
     table.indexes.retain(|index| !index.columns.is_empty());
     table.columns = columns;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_is_removed_only_by_the_change_that_invalidates_it() {
+        let columns = |ty| vec![ColumnDef::new("d", ty)];
+        for (before, expected) in [(ColumnType::VarBinary(20), None), (ColumnType::Date, Some(7))] {
+            let stored = r#"{"id":1,"name":"k","columns":[0],"prefixes":[7],"unique":false,"primary":false}"#;
+            let index = serde_json::from_str(stored).expect("an index");
+            let mut table =
+                TableDef { columns: columns(before), indexes: vec![index], ..TableDef::default() };
+            set_columns(&mut table, columns(ColumnType::Date));
+            assert_eq!(table.indexes[0].prefix_length(0), expected);
+        }
+    }
 }
