@@ -758,6 +758,10 @@ impl StoreTxn for EngineTxn {
         self.release_undone_inserts(&undone);
     }
 
+    fn may_hold_locks(&self) -> bool {
+        self.owner.is_some() || self.has_writes() || self.validates_reads()
+    }
+
     fn has_writes(&self) -> bool {
         !self.write_set.is_empty() || self.doomed.is_some() || self.abort_reason.is_some()
     }

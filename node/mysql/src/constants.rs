@@ -67,6 +67,7 @@ pub(crate) mod status {
     pub(crate) const NO_BACKSLASH_ESCAPES: u16 = 1 << 9;
     /// The result set holds the OUT parameters of a CALL.
     pub(crate) const OUT_PARAMETERS: u16 = 1 << 12;
+    pub(crate) const IN_READ_ONLY_TRANSACTION: u16 = 1 << 13;
     pub(crate) const SESSION_STATE_CHANGED: u16 = 1 << 14;
 }
 

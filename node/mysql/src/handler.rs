@@ -78,13 +78,19 @@ pub struct SessionStatus {
     pub autocommit: bool,
     /// A transaction is open. This must be accurate: some drivers skip COMMIT if it is not set.
     pub in_transaction: bool,
+    pub in_read_only_transaction: bool,
     /// `sql_mode` includes `NO_BACKSLASH_ESCAPES`. Drivers use this flag to decide how to escape strings.
     pub no_backslash_escapes: bool,
 }
 
 impl Default for SessionStatus {
     fn default() -> Self {
-        Self { autocommit: true, in_transaction: false, no_backslash_escapes: false }
+        Self {
+            autocommit: true,
+            in_transaction: false,
+            in_read_only_transaction: false,
+            no_backslash_escapes: false,
+        }
     }
 }
 
@@ -93,7 +99,8 @@ impl SessionStatus {
         let autocommit = if self.autocommit { status::AUTOCOMMIT } else { 0 };
         let in_transaction = if self.in_transaction { status::IN_TRANSACTION } else { 0 };
         let no_backslash = if self.no_backslash_escapes { status::NO_BACKSLASH_ESCAPES } else { 0 };
-        autocommit | in_transaction | no_backslash
+        let read_only = if self.in_read_only_transaction { status::IN_READ_ONLY_TRANSACTION } else { 0 };
+        autocommit | in_transaction | read_only | no_backslash
     }
 }
 

@@ -112,6 +112,8 @@ pub(crate) struct LooseScan {
     pub(crate) group_parts: usize,
     /// Whether the scan returns the rows with the smallest and the largest value of the next part.
     pub(crate) needs_extremes: bool,
+    /// Whether the first row of the scan answers the query.
+    pub(crate) needs_only_first_row: bool,
 }
 
 /// Pseudo index number for scanning the rows of a table without a primary key.
@@ -126,6 +128,10 @@ const COUNT_IN_INDEX_ROWS: u64 = 1000;
 const ROWS_PER_ELEMENT: f64 = 100.0;
 
 impl AccessPath {
+    pub(crate) fn is_full_scan(self) -> bool {
+        self.equal + self.low + self.high == 0 && !self.by_key
+    }
+
     /// Returns whether the scan's argument at this position is an IN list.
     pub(crate) fn is_list(self, argument: usize) -> bool {
         argument < usize::from(self.equal) && self.list_mask >> argument & 1 == 1
@@ -446,7 +452,7 @@ impl ScanPlanner<'_> {
             false => INDEXED_ROW_COST,
         };
         if let Some((loose, rows)) = self.loose_scan(index, &candidate)
-            && rows * SEEK_COST < candidate.rows * row_cost
+            && (loose.needs_only_first_row || rows * SEEK_COST < candidate.rows * row_cost)
         {
             return IndexCandidate { loose: Some(loose), rows, ..candidate }.with_cost(SEEK_COST, order);
         }
@@ -484,13 +490,20 @@ impl ScanPlanner<'_> {
             let part = part_of(column)?;
             (group_parts, needs_extremes) = (group_parts.max(part), part >= group_parts);
         }
+        let needs_only_first_row = hint.is_only_minimum
+            && group_parts == candidate.equal.len()
+            && candidate.equal.iter().all(|at| !self.constraints[*at].is_in)
+            && !candidate.direction.descending
+            && hint
+                .extreme_column
+                .is_some_and(|column| candidate.has_range() || !self.table.columns[column].nullable);
         let groups = match group_parts <= candidate.equal.len() {
             true => 1.0,
             false => candidate.rows / self.statistics.rows_per_key(candidate.index.into(), group_parts)?,
         };
         Some((
-            LooseScan { group_parts, needs_extremes },
-            groups.max(1.0) * if needs_extremes { 2.0 } else { 1.0 },
+            LooseScan { group_parts, needs_extremes, needs_only_first_row },
+            groups.max(1.0) * if needs_extremes && !needs_only_first_row { 2.0 } else { 1.0 },
         ))
     }
 

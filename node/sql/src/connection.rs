@@ -101,6 +101,8 @@ pub(crate) struct QueryEngine {
     tables_in_use: RefCell<Vec<u32>>,
     /// The metadata locks of the current transaction.
     metadata_locks: RefCell<MetadataLockSet>,
+    /// Set whenever a statement uses a table other than a system table.
+    pub(crate) has_used_table: Cell<bool>,
     _lock_owner: LockOwnerRegistration,
 }
 
@@ -127,6 +129,7 @@ impl QueryEngine {
         Ok(Self {
             _lock_owner: lock_owner,
             metadata_locks: holds,
+            has_used_table: Cell::new(false),
             connection,
             slot,
             context,
@@ -152,6 +155,7 @@ impl QueryEngine {
 
     /// Takes a metadata lock on a table until the transaction ends.
     pub(crate) fn lock_table(&self, table: &TableDef, mode: MetadataLockMode) -> SqlResult<()> {
+        self.has_used_table.set(self.has_used_table.get() || table.id != 0);
         if table.id == 0 || table.temporary.is_some() {
             return Ok(());
         }
@@ -183,6 +187,13 @@ impl QueryEngine {
             cluster.guard_commit(&mut *txn, &own, &self.metadata_locks.borrow())?;
         }
         Ok(txn.commit()?)
+    }
+    pub(crate) fn metadata_lock_count(&self) -> usize {
+        self.metadata_locks.borrow().count()
+    }
+    /// Releases the metadata locks that the transaction has taken since it had `count` of them.
+    pub(crate) fn release_metadata_locks_after(&self, count: usize) {
+        self.metadata_locks.borrow_mut().release_after(count);
     }
     /// Releases the transaction's metadata locks.
     pub(crate) fn release_metadata_locks(&self) {

@@ -143,15 +143,17 @@ impl TableScan {
         self.batch = FIRST_BATCH_ROWS;
         self.examined_rows = 0;
         self.found_rows.clear();
-        let is_full_scan = path.equal + path.low + path.high == 0 && !path.by_key;
         (self.zone, self.mode, self.locking) = {
             let mut slot = self.module.slot.lock();
-            slot.touched.full_scans += u64::from(is_full_scan);
+            slot.touched.full_scans += u64::from(path.is_full_scan());
             self.may_end_early = slot.has_limit && !path.limit;
             (slot.zone, slot.mode(self.module.access), LockingScan::new(&mut slot, &self.module, path))
         };
         // A locking read must lock the rows that a loose scan would skip.
-        self.path.loose.take_if(|_| self.mode != ReadMode::Snapshot);
+        let loose = self.path.loose.take_if(|_| self.mode != ReadMode::Snapshot);
+        if loose.is_some_and(|loose| loose.needs_only_first_row) {
+            self.remaining_rows = 1;
+        }
         self.spans =
             keys_and_ranges_to_read(&self.module.table, &mut self.path, conditions, self.zone).into();
         self.skipped_rows = skip;
@@ -229,7 +231,7 @@ impl TableScan {
             if let Some(cell) = keys.find_map(|(index, key)| decode_column(table, index, key, column)) {
                 return Ok(cell_in_time_zone(cell, ty, zone, &mut self.in_zone));
             }
-            *row = fetch_row(&self.module, key)?;
+            *row = fetch_row(&self.module, key, self.mode)?;
             (self.needs_rows, self.batch) = (true, FIRST_BATCH_ROWS);
         }
         if table.columns[column].is_computed_on_read {
@@ -338,8 +340,8 @@ fn cell_in_time_zone<'a>(
 }
 
 /// Reads a row that the scan has found in an index or in a join's hash table.
-fn fetch_row(module: &VirtualTableModule, key: &Key) -> SqlResult<Bytes> {
-    let row = module.slot.lock().txn.as_mut().map(|txn| txn.get(key, ReadMode::Snapshot)).transpose()?;
+fn fetch_row(module: &VirtualTableModule, key: &Key, mode: ReadMode) -> SqlResult<Bytes> {
+    let row = module.slot.lock().txn.as_mut().map(|txn| txn.get(key, mode)).transpose()?;
     row.flatten().ok_or_else(|| SqlError::internal("a scan found the key of a row that does not exist"))
 }
 

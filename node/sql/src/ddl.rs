@@ -322,7 +322,13 @@ impl DdlExecutor<'_> {
             if txn.get(&database, ReadMode::Share)?.is_none() {
                 return Err(SqlError::unknown_database(&table.database));
             }
-            if let Some(row) = txn.lock(&definition_key(&table), executor.wait)? {
+            // Locking an existing definition would wait for the table's writers.
+            let key = definition_key(&table);
+            let existing = match txn.get(&key, ReadMode::Latest)? {
+                None => txn.lock(&key, executor.wait)?,
+                found => found,
+            };
+            if let Some(row) = existing {
                 wait_if_table_being_populated(&decode(&row)?)?;
                 return Ok(true);
             }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
 use crate::session::StatementCompletion;
+use crate::session::transactions::Characteristics;
 pub use node_sql_catalog::session::forwarding::{
     ForwardRequestError, WriteForwarder, WriteForwardingEndpoint,
 };
@@ -47,6 +48,12 @@ pub(crate) struct ForwardRequest {
     pub(crate) explicit: bool,
     pub(crate) isolation: IsolationLevel,
     pub(crate) read_only: bool,
+    /// A transaction is open, with or without BEGIN.
+    #[serde(default)]
+    pub(crate) open: bool,
+    /// Absent if the replica runs an earlier release.
+    #[serde(default)]
+    pub(crate) overrides: Option<Characteristics>,
     /// Number of leading values that are parameters. The rest are the values of system and user variables.
     pub(crate) parameters: usize,
     /// The types that the text values among the parameters represent.
@@ -94,6 +101,9 @@ pub(crate) enum ForwardResponseChunk {
         /// The system variables that the session has set, whose values follow those of the user variables.
         #[serde(default)]
         variables: Option<Vec<String>>,
+        /// Absent if the writer runs an earlier release.
+        #[serde(default)]
+        overrides: Option<Characteristics>,
     },
 }
 

@@ -41,7 +41,7 @@ mod statistics;
 pub(crate) mod store;
 mod temporary;
 mod time_limit;
-mod transactions;
+pub(crate) mod transactions;
 mod xa;
 
 use std::collections::HashMap;
@@ -59,9 +59,9 @@ use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
 use node_sql_catalog::session::forwarding::WriteForwarder;
 use node_sql_catalog::session::tracking::TrackedChanges;
-use node_sql_catalog::session::xa::{XaBranch, XaState};
+use node_sql_catalog::session::xa::XaState;
 use node_sql_catalog::status::StatusCounter;
-use node_sql_catalog::storage::row_store::{Isolation, LockWait, RowStore, Savepoint, TxnOptions};
+use node_sql_catalog::storage::row_store::{Isolation, LockWait, RowStore, TxnOptions};
 use node_sql_parser::lexer::split_first_statement;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::Collation;
@@ -98,6 +98,9 @@ pub struct StatementCompletion {
     pub info: String,
     /// Whether a transaction is open after the statement.
     pub in_transaction: bool,
+    /// Whether that transaction is READ ONLY.
+    #[serde(default)]
+    pub in_read_only_transaction: bool,
     /// The session's `@@autocommit` setting.
     pub autocommit: bool,
     /// `sql_mode` includes `NO_BACKSLASH_ESCAPES`. Clients that escape strings need to know this.
@@ -169,7 +172,7 @@ pub struct Session {
     interrupt: Arc<SessionInterrupt>,
     /// Whether an UPDATE reports matched rows instead of changed rows as affected (CLIENT_FOUND_ROWS).
     found_rows: bool,
-    transaction: TransactionState,
+    transaction: transactions::TransactionState,
     faults: fault_rules::SessionFaults,
     /// The catalog version that the current statement was planned for.
     catalog_at_plan: u64,
@@ -201,25 +204,6 @@ pub struct Session {
     thread: Option<Arc<InstrumentedThread>>,
     /// The client's account and its resource limits.
     limits: Option<(AccountName, AccountPolicy)>,
-}
-
-/// The settings and progress of a session's open or next transaction.
-#[derive(Default)]
-struct TransactionState {
-    /// The transaction was started with BEGIN.
-    is_explicit: bool,
-    /// The savepoints by name. One that was set before the first access to a table has no position.
-    savepoints: Vec<(String, Option<Savepoint>)>,
-    next_isolation: Option<IsolationLevel>,
-    next_read_only: Option<bool>,
-    /// The open transaction is READ ONLY.
-    read_only: bool,
-    /// The XA transaction branch, after XA START.
-    branch: Option<XaBranch>,
-    /// The catalog's version when the open transaction began.
-    catalog_at_begin: u64,
-    /// The open transaction runs on the writer, through write forwarding.
-    is_forwarded: bool,
 }
 
 impl Session {
@@ -351,8 +335,13 @@ impl Session {
     /// Returns whether a transaction is open.
     pub fn in_transaction(&self) -> bool {
         self.transaction.is_explicit
+            || self.transaction.is_implicit
             || self.transaction.is_forwarded
             || !self.explicit_locks.snapshot && self.slot.lock().txn.is_some()
+    }
+    /// Returns whether a READ ONLY transaction is open.
+    pub fn in_read_only_transaction(&self) -> bool {
+        self.in_transaction() && self.is_read_only()
     }
     /// Returns the value of `@@autocommit`.
     pub fn autocommit(&self) -> bool {
@@ -504,18 +493,18 @@ impl Session {
 
     /// Returns whether the open transaction, or else the next one, is READ ONLY.
     fn is_read_only(&self) -> bool {
-        if self.transaction.is_explicit {
-            return self.transaction.read_only;
-        }
-        self.transaction.next_read_only.unwrap_or_else(|| self.context.session.lock().variables.read_only())
+        self.transaction
+            .overrides
+            .read_only
+            .unwrap_or_else(|| self.context.session.lock().variables.read_only())
     }
 
-    /// Returns the isolation level of the next transaction.
+    /// Returns the isolation level of the open transaction, or else of the next one.
     fn isolation(&self) -> IsolationLevel {
         if self.explicit_locks.snapshot {
             return IsolationLevel::RepeatableRead;
         }
-        self.transaction.next_isolation.unwrap_or_else(|| self.context.session.lock().variables.isolation())
+        self.requested_isolation()
     }
 
     fn lock_wait(&self) -> LockWait {
@@ -593,6 +582,7 @@ impl Session {
         }
         if self.explicit_locks.snapshot {
             self.commit_local_changes();
+            self.transaction.end();
             return Ok(());
         }
         if self.transaction.is_forwarded {
@@ -629,19 +619,17 @@ impl Session {
         let txn = self.slot.lock().txn.take();
         drop(txn);
         self.engine.release_metadata_locks();
-        self.transaction.is_explicit = false;
-        self.transaction.read_only = false;
-        self.transaction.next_isolation = None;
-        self.transaction.next_read_only = None;
-        self.transaction.savepoints.clear();
+        self.transaction.end();
         self.faults.writes.clear();
     }
 
     fn completion(&self) -> StatementCompletion {
+        let in_read_only_transaction = self.in_read_only_transaction();
         let session = self.context.session.lock();
         StatementCompletion {
             warnings: u16::try_from(session.warning_count).unwrap_or(u16::MAX),
             in_transaction: self.in_transaction(),
+            in_read_only_transaction,
             autocommit: session.variables.autocommit(),
             no_backslash_escapes: session.variables.no_backslash_escapes(),
             ..StatementCompletion::default()

@@ -20,6 +20,7 @@ use crate::dml::DmlExecutor;
 use crate::interpreter::{StatementRunner, recursion_depth, run};
 use crate::rows::with_txn;
 use crate::schema::{SchemaView, is_unsupported_procedure};
+use crate::virtual_table::SourceReads;
 
 /// Executes the SQL statements of stored functions and triggers.
 pub(crate) struct FunctionOrTriggerRunner<'a> {
@@ -45,16 +46,16 @@ impl<'a> FunctionOrTriggerRunner<'a> {
         Self { engine, view, savepoints: Vec::new(), caller: CallerState::save(&mut session) }
     }
 
-    /// Runs `body` with the subqueries of an expression, or with the consistent reads of a SELECT statement.
-    fn with_expression_reads<T>(&self, is_expression: bool, body: impl FnOnce() -> T) -> T {
-        let outer = std::mem::replace(&mut self.engine.slot.lock().is_nested_expression, is_expression);
+    /// Runs `body` with the consistent reads of a SELECT statement, or else with the reads of the calling statement.
+    fn with_select_reads<T>(&self, is_select: bool, body: impl FnOnce() -> T) -> T {
+        let outer = std::mem::replace(&mut self.engine.slot.lock().is_nested_select, is_select);
         let result = body();
-        self.engine.slot.lock().is_nested_expression = outer;
+        self.engine.slot.lock().is_nested_select = outer;
         result
     }
 
     fn evaluate_expression(&self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
-        let row = self.with_expression_reads(true, || self.engine.query_one_row(query, values, true))?;
+        let row = self.with_select_reads(false, || self.engine.query_one_row(query, values, true))?;
         Ok(row.into_iter().next().unwrap_or(Value::Null))
     }
 
@@ -83,6 +84,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
                 let text = "Cannot change the sql_log_bin inside a stored function or trigger";
                 Err(SqlError::new(1695, text))
             }
+            SetItem::Variable { is_one_shot: true, .. } => Err(SqlError::transaction_in_progress()),
             SetItem::Variable { scope, name, value, .. } => {
                 let value = evaluate(value)?.map_or(AssignedValue::Default, AssignedValue::Value);
                 session().set_variable(*scope, name, value)
@@ -184,7 +186,7 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
         values: BindValues<'_>,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
-        self.with_expression_reads(false, || self.engine.query(query, values, true, on_row))
+        self.with_select_reads(true, || self.engine.query(query, values, true, on_row))
     }
     fn evaluate(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
         self.evaluate_expression(query, values)
@@ -205,7 +207,10 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
                     return Err(table_in_use_error(table));
                 }
                 let mark = with_txn(&self.engine.slot, |txn| Ok(txn.savepoint()))?;
+                let outer_reads = self.engine.slot.lock().source_reads;
+                self.engine.slot.lock().source_reads = outer_reads.min(SourceReads::for_dml(statement));
                 let changed = DmlExecutor::new(self.engine, self.view, values).execute(statement);
+                self.engine.slot.lock().source_reads = outer_reads;
                 // If a handler continues the program, MySQL keeps the rows that the statement changed before it failed.
                 if changed.as_ref().is_err_and(|error| error.retry_reason().is_some()) {
                     with_txn(&self.engine.slot, |txn| {
@@ -215,7 +220,7 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
                 }
                 return changed.map(|changed| changed.record(&mut self.engine.context.session.lock()));
             }
-            Statement::Do(query) => self.engine.query(query, values, true, &mut |_| Ok(())).map(|_| ()),
+            Statement::Do(query) => self.evaluate_expression(query, values).map(drop),
             Statement::Set(items) => items.iter().try_for_each(|item| self.set(item, values)),
             Statement::Query(_) | Statement::Show(_) | Statement::Explain(_) => {
                 Err(SqlError::new(1415, "Not allowed to return a result set from a function"))

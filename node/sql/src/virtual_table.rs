@@ -16,7 +16,9 @@ use node_locks::Mutex;
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::performance_schema::StatementTableIo;
-use node_sql_catalog::plan::{IsolationLevel, TableAccess, utc_column_name};
+use node_sql_catalog::plan::{
+    Insert, InsertSource, IsolationLevel, Statement, TableAccess, Update, utc_column_name,
+};
 use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
@@ -55,8 +57,8 @@ pub(crate) struct SessionTxnState {
 
     /// How the client's statement reads the tables that it does not change.
     pub(crate) source_reads: SourceReads,
-    /// Whether a stored function or trigger is evaluating an expression, whose subqueries read as its caller does.
-    pub(crate) is_nested_expression: bool,
+    /// Whether a stored function or trigger is running a SELECT statement, to which `source_reads` does not apply.
+    pub(crate) is_nested_select: bool,
     /// Whether the running query has a LIMIT.
     pub(crate) has_limit: bool,
     /// Whether each scan of the snapshot must check that the snapshot has the planned table definition.
@@ -77,15 +79,25 @@ pub(crate) struct SessionTxnState {
 }
 
 /// How a statement reads the tables that it does not change. In InnoDB, this depends on the kind of statement.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SourceReads {
     /// Queries.
     #[default]
     Snapshot,
     /// INSERT … SELECT and single-table UPDATE, which take shared locks except at READ COMMITTED.
     LockedIfRepeatable,
-    /// The other statements that change rows, which take shared locks at every isolation level.
+    /// The other statements, which take shared locks at every isolation level.
     Locked,
+}
+
+impl SourceReads {
+    pub(crate) fn for_dml(statement: &Statement) -> Self {
+        match statement {
+            Statement::Insert(Insert { source: InsertSource::Select(_), .. })
+            | Statement::Update(Update { is_multi_table: false, .. }) => Self::LockedIfRepeatable,
+            _ => Self::Locked,
+        }
+    }
 }
 
 impl SessionTxnState {
@@ -97,7 +109,7 @@ impl SessionTxnState {
     /// Returns the read mode for a kind of table access at the current isolation level.
     pub(crate) fn mode(&self, access: TableAccess) -> ReadMode {
         use IsolationLevel::{RepeatableRead, Serializable};
-        let inherits = self.is_nested_expression && self.source_reads != SourceReads::Snapshot;
+        let inherits = !self.is_nested_select && self.source_reads != SourceReads::Snapshot;
         let access =
             if inherits && access == TableAccess::Snapshot { TableAccess::DmlSource } else { access };
         match (access, self.isolation) {

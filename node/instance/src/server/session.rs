@@ -212,6 +212,7 @@ fn outcome(completion: &StatementCompletion) -> StatementOutcome {
         status: SessionStatus {
             autocommit: completion.autocommit,
             in_transaction: completion.in_transaction,
+            in_read_only_transaction: completion.in_read_only_transaction,
             no_backslash_escapes: completion.no_backslash_escapes,
         },
     }
@@ -422,6 +423,7 @@ impl Handler for SqlHandler {
         SessionStatus {
             autocommit: self.session.autocommit(),
             in_transaction: self.session.in_transaction(),
+            in_read_only_transaction: self.session.in_read_only_transaction(),
             no_backslash_escapes: self.session.no_backslash_escapes(),
         }
     }

@@ -421,6 +421,43 @@ impl SessionVariables {
         to: AssignedValue,
     ) -> SqlResult<Option<SqlError>> {
         let variable = self.globals.definition(name)?;
+        let (value, warning) = self.resolve_assignment(scope, variable, to)?;
+        self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
+        match value {
+            Some(value) if scope == VariableScope::Global => {
+                self.globals.put_with_linked_variable(variable.name, value)
+            }
+            Some(value) => {
+                let linked = linked_variable_assignment(variable.name, &value);
+                for (name, value) in [(variable.name, value)].into_iter().chain(linked) {
+                    self.record_assignment(name);
+                    self.overrides.insert(name, value);
+                }
+            }
+            None => {
+                self.record_assignment(variable.name);
+                self.overrides.remove(variable.name);
+                // DEFAULT means the current global value, not the one at session start.
+                let default = self.globals.value(variable.name);
+                if self.value(variable.name) != default {
+                    self.overrides.insert(variable.name, default);
+                }
+            }
+        }
+        self.refresh_cached_values();
+        Ok(warning)
+    }
+    /// Fails if [`Self::set`] would fail, and changes nothing.
+    pub fn check(&self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
+        self.resolve_assignment(scope, self.globals.definition(name)?, to).map(drop)
+    }
+    /// Returns the value to store, or `None` for a session's DEFAULT, and any warning.
+    fn resolve_assignment(
+        &self,
+        scope: VariableScope,
+        variable: &'static VariableDef,
+        to: AssignedValue,
+    ) -> SqlResult<(Option<Value>, Option<SqlError>)> {
         if matches!(variable.effect, VariableAssignmentEffect::ReadOnly | VariableAssignmentEffect::AtStartup)
         {
             return Err(SqlError::read_only_variable(variable.name));
@@ -454,18 +491,7 @@ impl SessionVariables {
                 value
             }
             (AssignedValue::Default, VariableScope::Global) => self.globals.default_value(variable)?,
-            (AssignedValue::Default, VariableScope::Session) => {
-                self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
-                self.record_assignment(variable.name);
-                self.overrides.remove(variable.name);
-                // DEFAULT means the current global value, not the one at session start.
-                let default = self.globals.value(variable.name);
-                if self.value(variable.name) != default {
-                    self.overrides.insert(variable.name, default);
-                }
-                self.refresh_cached_values();
-                return Ok(None);
-            }
+            (AssignedValue::Default, VariableScope::Session) => return Ok((None, None)),
         };
         if let Some(ineffective) = self.globals.find_ineffective_setting(variable, &value)? {
             if let Some(refusal) = ineffective.refusal {
@@ -478,18 +504,7 @@ impl SessionVariables {
             let text = format!("'{}' is deprecated and will be removed in a future release.", variable.name);
             warning = Some(SqlError::new(1287, text));
         }
-        self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
-        if scope == VariableScope::Global {
-            self.globals.put_with_linked_variable(variable.name, value);
-        } else {
-            let linked = linked_variable_assignment(variable.name, &value);
-            for (name, value) in [(variable.name, value)].into_iter().chain(linked) {
-                self.record_assignment(name);
-                self.overrides.insert(name, value);
-            }
-        }
-        self.refresh_cached_values();
-        Ok(warning)
+        Ok((Some(value), warning))
     }
     /// Returns warning 1292 if a number was clamped to the variable's range, or fails with error 1231 under
     /// STRICT_ALL_TABLES.

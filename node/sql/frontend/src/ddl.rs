@@ -404,14 +404,14 @@ impl Binder<'_> {
                         return Err(SqlError::unknown_column(unknown, "order clause"));
                     }
                 }
-                AlterItem::Action(AlterAction::SetDefault { column, default }) => {
-                    let default = match table.column(&column) {
-                        Some(at) if default.is_some() => {
-                            self.normalize_default(&ColumnDef { default, ..table.columns[at].clone() })?
-                        }
-                        _ => default,
-                    };
-                    actions.push(AlterAction::SetDefault { column, default });
+                AlterItem::SetDefault(column, written) => {
+                    let mut altered = existing_column(&table, &column)?;
+                    altered.default = Some(written.for_type(&altered.ty));
+                    actions
+                        .push(AlterAction::SetDefault { column, default: self.normalize_default(&altered)? });
+                }
+                AlterItem::SetVisibility { column, invisible } => {
+                    actions.push(AlterAction::SetColumnVisibility { column, invisible })
                 }
                 AlterItem::Action(action) => actions.push(resolve_dropped_constraint(&table, action)),
             }
@@ -549,7 +549,7 @@ fn convert_table_charset(table: &TableDef, chosen: Collation, actions: &mut Vec<
     {
         let is_replaced = actions.iter().any(|action| match action {
             AlterAction::DropColumn { name } | AlterAction::ModifyColumn { old_name: name, .. } => {
-                name.eq_ignore_ascii_case(&column.name)
+                column.has_name(name)
             }
             _ => false,
         });
@@ -596,6 +596,11 @@ fn resolve_dropped_constraint(table: &TableDef, action: AlterAction) -> AlterAct
         }
         action => action,
     }
+}
+
+fn existing_column(table: &TableDef, name: &str) -> SqlResult<ColumnDef> {
+    let position = table.column(name).ok_or_else(|| SqlError::unknown_column(name, &table.name))?;
+    Ok(table.columns[position].clone())
 }
 
 fn add_column(table: &mut TableDef, column: ColumnDef) -> SqlResult<()> {

@@ -31,6 +31,7 @@ use super::sql::{Sql, sql};
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
+use crate::query::or_factoring::factor_disjunctions;
 use crate::query::select::SelectOptions;
 
 use assignment::convert_hex_literals;
@@ -79,7 +80,7 @@ impl Binder<'_> {
                 InsertSource::Rows(self.bind_insert_rows(rows, &table, &all_columns)?)
             }
             InsertValues::Query(query) => {
-                let mut query = upsert::without_parentheses(query).clone();
+                let mut query = query.without_parentheses().clone();
                 if let QueryBody::Select(select) = &mut query.body {
                     convert_hex_literals(
                         &mut select.items,
@@ -437,7 +438,7 @@ impl Binder<'_> {
         let filter = rows
             .filter
             .as_ref()
-            .map(|filter| self.bind_where_condition(filter, rows.limit.is_some()))
+            .map(|filter| self.bind_where_condition(&factor_disjunctions(filter), rows.limit.is_some()))
             .transpose()?;
         let filter = self.add_match_markers(filter);
         self.enter_clause("order clause", SelectAliasPriority::No);

@@ -186,7 +186,7 @@ impl Binder<'_> {
                     None => Ok(TypedExpr::literal(Value::Null, ColumnType::Null)),
                 }
             }
-            ExprKind::Default(Some(name)) => self.bind_default_function(name),
+            ExprKind::Default(Some(column)) => self.bind_default_function(&column.0, &column.1),
             ExprKind::Default(None) => Err(SqlError::misplaced_default()),
         }
     }
@@ -250,7 +250,10 @@ impl Binder<'_> {
                 })
             }
             _ => {
-                let written = self.bind_condition(expr)?;
+                let mut written = self.bind_condition(expr)?;
+                if let Some(implied) = self.implied_inner_join(expr) {
+                    written = sql!("({} AND {})", implied, written);
+                }
                 Ok(match self.implied_index_condition(expr)? {
                     Some(implied) => sql!("({} AND {})", written, implied),
                     None => written,
@@ -339,9 +342,12 @@ impl Binder<'_> {
         Ok(TypedExpr::new(sql, ty).with_coercibility(Coercibility::Sysconst))
     }
 
-    fn bind_default_function(&mut self, name: &str) -> SqlResult<TypedExpr> {
-        let value = self.resolve_column(&[], name)?;
-        let tables = self.scopes.iter().rev().flat_map(|s| &s.tables).filter_map(|t| t.table.as_ref());
+    fn bind_default_function(&mut self, qualifier: &[String], name: &str) -> SqlResult<TypedExpr> {
+        let value = self.resolve_column(qualifier, name)?;
+        let tables = self.scopes.iter().rev().filter_map(|scope| {
+            let (table, _) = scope.find_column(qualifier, name).ok()??;
+            scope.tables[table].table.as_ref()
+        });
         let mut tables = tables.chain(self.mode.duplicate.as_ref().map(|row| &row.table));
         let Some(column) = tables.find_map(|t| Some(t.columns[t.column(name)?].clone())) else {
             return Err(SqlError::no_default(name));

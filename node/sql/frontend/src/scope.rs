@@ -112,6 +112,8 @@ pub(crate) struct ScopeTable {
     pub table: Option<Arc<TableDef>>,
     /// For a common table expression: its name in the generated SQL.
     pub(crate) cte_name: Option<String>,
+    /// Whether the table is on the nullable side of an outer join.
+    pub(crate) is_optional: bool,
     /// Whether result columns use the declared column names instead of the spelling in the query.
     pub(crate) uses_declared_names: bool,
     /// The partitions listed in the PARTITION clause.

@@ -190,6 +190,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             NumericValue::Decimal(value, scale) => {
                 power_of_ten(scale).filter(|unit| value % unit == 0).map(|unit| value / unit)
             }
+            // Such integers are text in SQLite, which sorts after every double.
+            NumericValue::Real(value) if value >= i64::MAX as f64 => return Ok(format!("{value:.0}").into()),
             NumericValue::BigDecimal(_) | NumericValue::Real(_) => None,
         };
         match integer {

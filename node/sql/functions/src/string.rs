@@ -195,7 +195,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("like_prefix", |args, _| {
         let collation =
             u16::try_from(args.int(1)?).ok().and_then(Collation::by_id).ok_or(NullOrError::Null)?;
-        Ok(collation.like_prefix(&args.text(0)?).into())
+        Ok(collation.like_prefix(&args.text(0)?, &args.text(2)?).into())
     }),
     ("my_like", like),
     ("my_locate", locate),

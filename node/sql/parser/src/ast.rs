@@ -155,8 +155,8 @@ pub enum ExprKind {
     Match(Vec<Expr>, Box<Expr>, FulltextSearchMode),
     /// `VALUES(column)`: the value that would have been inserted, in ON DUPLICATE KEY UPDATE.
     Values(String),
-    /// A column's default value: `DEFAULT` or `DEFAULT(column)`.
-    Default(Option<String>),
+    /// A column's default value: `DEFAULT` or `DEFAULT(column)`, with the qualifier and the name.
+    Default(Option<Box<(Vec<String>, String)>>),
 }
 
 impl Expr {
@@ -368,6 +368,20 @@ pub struct Query {
 }
 
 impl Query {
+    /// Removes parentheses that enclose the whole query.
+    pub fn without_parentheses(&self) -> &Self {
+        match &self.body {
+            QueryBody::Nested(inner)
+                if self.has_no_order_or_limit()
+                    && self.with.queries.is_empty()
+                    && self.locking.is_empty() =>
+            {
+                inner.without_parentheses()
+            }
+            _ => self,
+        }
+    }
+
     /// Creates a query that has no clauses other than its body.
     pub fn from_body(body: QueryBody) -> Self {
         let (with, order_by, into) = (WithClause::default(), Vec::new(), Vec::new());

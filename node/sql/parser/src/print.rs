@@ -147,7 +147,12 @@ pub trait ExprPrinter {
             ExprKind::Quantified(op, value, all, query) => self.print_quantified(*op, value, *all, query)?,
             ExprKind::Row(items) => format!("({})", self.print_list(items)?),
             ExprKind::Match(columns, against, mode) => self.print_match(columns, against, *mode)?,
-            ExprKind::Default(Some(column)) => format!("default({})", quote_identifier(column)),
+            ExprKind::Default(Some(column)) => {
+                let (qualifier, name) = &**column;
+                let parts: Vec<_> =
+                    qualifier.iter().chain([name]).map(|part| quote_identifier(part)).collect();
+                format!("default({})", parts.join("."))
+            }
             ExprKind::Default(None)
             | ExprKind::Param(_)
             | ExprKind::UserVar(_)

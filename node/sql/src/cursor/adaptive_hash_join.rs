@@ -54,7 +54,10 @@ impl TableScan {
         stopped: &dyn Fn() -> bool,
     ) -> SqlResult<bool> {
         self.uses_hash_table = false;
-        if !std::mem::replace(&mut self.started, true) || self.mode != ReadMode::Snapshot {
+        // Building the hash table locks every row, which only a full scan would do anyway.
+        let may_read_all_rows =
+            self.mode == ReadMode::Snapshot || self.mode == ReadMode::Share && self.path.is_full_scan();
+        if !std::mem::replace(&mut self.started, true) || !may_read_all_rows {
             return Ok(false);
         }
         let begin = || {
@@ -119,7 +122,7 @@ impl TableScan {
             slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table was read outside a transaction"))?;
         let (mut range, mut batch) = (index_range(table.id, ROW_INDEX), FIRST_BATCH_ROWS);
         loop {
-            let rows = txn.scan(&range, path.descending, batch, ReadMode::Snapshot)?;
+            let rows = txn.scan(&range, path.descending, batch, self.mode)?;
             for (key, row) in &rows {
                 gathered.insert(table, &module.missing_column_values, (key, row))?;
             }
@@ -170,7 +173,7 @@ impl TableScan {
             // did not report as used, especially the row key.
             let tail = gathered.key().to_vec();
             let key = Key::from([index_prefix(self.module.table.id, ROW_INDEX), tail].concat());
-            self.rows = vec![(key.clone(), super::fetch_row(&self.module, &key)?)];
+            self.rows = vec![(key.clone(), super::fetch_row(&self.module, &key, self.mode)?)];
             (self.at, self.is_located) = (0, false);
             return self.stored_cell(column);
         }

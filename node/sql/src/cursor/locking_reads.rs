@@ -58,7 +58,10 @@ impl LockingScan {
                 && state.search.is_update
                 && !path.needs_sort,
             is_read_committed,
-            releases_rows: is_read_committed && path.reports_matches && !keeps_row(),
+            releases_rows: is_read_committed
+                && path.reports_matches
+                && state.mode(module.access) != ReadMode::Snapshot
+                && !keeps_row(),
             ..Self::default()
         }
     }

@@ -68,6 +68,10 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
                 let ordinal = before(column)?;
                 columns[ordinal].default.clone_from(default);
             }
+            AlterAction::SetColumnVisibility { column, invisible } => {
+                let ordinal = before(column)?;
+                columns[ordinal].invisible = *invisible;
+            }
             _ => {}
         }
     }

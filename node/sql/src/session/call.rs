@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::{
-    AssignmentTarget, CallStatement, ExplainStatement, Query, Statement, StatementPlan,
-};
+use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
 use node_sql_frontend::translate_program_statement;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
@@ -86,18 +84,11 @@ impl StatementRunner for ProcedureRunner<'_> {
         self.session.query_scalar(query, values)
     }
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()> {
-        match statement {
-            Statement::Query(_)
-            | Statement::Show(_)
-            | Statement::Explain(ExplainStatement { into: None, .. }) => {
-                self.session.execute_statement(statement, values, self.sink)
-            }
-            _ => self.session.execute_statement(
-                statement,
-                values,
-                &mut ResultSetsOnlySink { sink: self.sink, in_result_set: false },
-            ),
-        }
+        self.session.execute_statement(
+            statement,
+            values,
+            &mut ResultSetsOnlySink { sink: self.sink, in_result_set: false },
+        )
     }
     fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {
         self.session.prepare_retry(reason)

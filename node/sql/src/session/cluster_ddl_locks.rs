@@ -84,7 +84,7 @@ impl Session {
     /// by a foreign key is included, because its writers depend on the changed table's definition.
     fn schema_change_targets(&self, ddl: &Ddl, changed: &[TableName]) -> SqlResult<Vec<TableLockTarget>> {
         let view = self.schema_view();
-        let mut changed: Vec<(String, String)> =
+        let changed: Vec<(String, String)> =
             changed.iter().map(|name| (name.database.clone(), name.table.clone())).collect();
         let mut related = Vec::new();
         match ddl {
@@ -93,11 +93,6 @@ impl Session {
                 related.extend(table.foreign_keys.iter().map(parent_name));
             }
             Ddl::CreateTable { .. } | Ddl::CreateTableLike { .. } => return Ok(Vec::new()),
-            Ddl::DropTrigger { database, name, .. } => {
-                let mut tables = view.tables(database)?;
-                tables.retain(|table| table.triggers.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
-                changed.extend(tables.iter().map(|table| (table.database.clone(), table.name.clone())));
-            }
             Ddl::Alter { actions, .. } => {
                 for action in actions {
                     if let AlterAction::AddForeignKey(key) = action {

@@ -10,7 +10,7 @@ use node_sql_catalog::context::WarningLevel;
 
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
-    AssignmentTarget, Delete, ExplainFormat, ExplainStatement, GetDiagnostics, HandlerStatement, Insert,
+    AssignmentTarget, Delete, ExplainFormat, ExplainStatement, GetDiagnostics, HandlerStatement,
     InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update, is_diagnostic,
 };
 use node_sql_catalog::session::table_locks::MetadataLockMode;
@@ -117,7 +117,7 @@ impl Session {
                 known.ok_or_else(|| SqlError::unknown_statement(name, "DEALLOCATE PREPARE"))?;
             }
             Statement::Do(query) => {
-                self.run_query(query, values, &mut |_| Ok(()))?;
+                self.query_scalar(query, values)?;
             }
             Statement::Kill { connection, id } => {
                 let id = self.query_scalar(id, values)?;
@@ -273,6 +273,25 @@ impl Session {
         sink.done(&self.completion())
     }
 
+    /// Evaluates an expression outside SELECT, as in SET or IF. As in InnoDB, its subqueries read the latest rows and
+    /// take shared locks. With autocommit, the locks would be released at once, so a snapshot is enough.
+    pub(super) fn query_scalar(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
+        let takes_locks = (!query.tables.is_empty() || query.calls_stored_functions)
+            && self.keeps_transaction_open()
+            && self.store.is_writable()
+            && !self.explicit_locks.snapshot;
+        if takes_locks {
+            self.slot.lock().source_reads = SourceReads::Locked;
+        }
+        let mut found = Value::Null;
+        let result = self.run_query(query, values, &mut |row| {
+            found = row.first().cloned().unwrap_or(Value::Null);
+            Ok(())
+        });
+        self.slot.lock().source_reads = SourceReads::Snapshot;
+        result.map(|_| found)
+    }
+
     /// Runs a query in the open transaction, or in one of its own.
     pub(super) fn run_query(
         &mut self,
@@ -283,6 +302,8 @@ impl Session {
         if query.tables.is_empty() && !query.calls_stored_functions {
             return self.engine.query(query, values, true, on_row);
         }
+        let was_open = self.slot.lock().txn.is_some();
+        self.engine.has_used_table.set(false);
         self.begin_statement()?;
         // Take the metadata locks first: the definitions may change while the statement waits.
         let ready =
@@ -297,6 +318,15 @@ impl Session {
         let result = ready.and_then(|()| self.engine.query(query, values, true, on_row));
         if let (Err(_), Some(mark), Some(txn)) = (&result, mark, self.slot.lock().txn.as_mut()) {
             txn.rollback_to(mark);
+        }
+        if !was_open
+            && !self.engine.has_used_table.get()
+            && !result.as_ref().is_err_and(SqlError::rolls_back_transaction)
+        {
+            // Such a query does not start a transaction, so SET TRANSACTION still applies to the next one.
+            let txn = self.slot.lock().txn.take();
+            drop(txn);
+            return result;
         }
         match result {
             Ok(count) => {
@@ -582,11 +612,7 @@ impl Session {
             in_transaction: self.keeps_transaction_open(),
             ..DmlExecutor::new(&self.engine, &view, values)
         };
-        self.slot.lock().source_reads = match statement {
-            Statement::Insert(Insert { source: InsertSource::Select(_), .. })
-            | Statement::Update(Update { is_multi_table: false, .. }) => SourceReads::LockedIfRepeatable,
-            _ => SourceReads::Locked,
-        };
+        self.slot.lock().source_reads = SourceReads::for_dml(statement);
         let result = change.execute(statement);
         self.slot.lock().source_reads = SourceReads::Snapshot;
         result

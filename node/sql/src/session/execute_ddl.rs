@@ -25,7 +25,17 @@ impl Session {
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        if self.is_read_only() && !matches!(ddl, Ddl::Truncate(_)) {
+        let temporary = matches!(
+            ddl,
+            Ddl::CreateTable { temporary: true, .. }
+                | Ddl::CreateTableLike { temporary: true, .. }
+                | Ddl::DropTable { temporary: true, .. }
+        );
+        // The commit comes first, so DDL ends a READ ONLY transaction and fails only in a read-only session.
+        if !temporary {
+            self.commit()?;
+        }
+        if self.is_read_only() {
             return Err(SqlError::read_only_transaction());
         }
         let is_local = self.is_local_ddl(ddl);
@@ -33,33 +43,19 @@ impl Session {
         let original = ddl;
         let mut ddl = stored.as_ref().unwrap_or(ddl);
         let rest;
-        let temporary = match ddl {
-            Ddl::CreateTable { temporary, .. } | Ddl::CreateTableLike { temporary, .. } => *temporary,
-            Ddl::DropTable { .. } if !is_local && !self.store.is_writable() => {
+        if let Ddl::DropTable { tables, if_exists, .. } = ddl {
+            if !is_local && !self.store.is_writable() {
                 return Err(SqlError::read_only_server());
             }
-            Ddl::DropTable { tables, if_exists, temporary } => {
-                let tables = self.drop_temporary_tables(tables, *if_exists, *temporary)?;
-                if tables.is_empty() {
-                    if !temporary {
-                        self.commit()?;
-                    }
-                    return self.complete_dml(DmlResult::default(), sink);
-                }
-                rest = Ddl::DropTable { tables, if_exists: *if_exists, temporary: false };
-                ddl = &rest;
-                false
+            let tables = self.drop_temporary_tables(tables, *if_exists, temporary)?;
+            if tables.is_empty() {
+                return self.complete_dml(DmlResult::default(), sink);
             }
-            _ => false,
-        };
-        if !temporary {
-            if self.is_read_only() {
-                return Err(SqlError::read_only_transaction());
-            }
-            if stored.is_none() {
-                self.check_ddl_under_lock_tables(ddl)?;
-            }
-            self.commit()?;
+            rest = Ddl::DropTable { tables, if_exists: *if_exists, temporary: false };
+            ddl = &rest;
+        }
+        if !temporary && stored.is_none() {
+            self.check_ddl_under_lock_tables(ddl)?;
         }
         if !is_local && !self.store.is_writable() {
             return Err(SqlError::read_only_server());
@@ -123,8 +119,7 @@ impl Session {
     /// has parsed DDL, even if the statement names a missing table or is otherwise invalid.
     pub(super) fn commit_before_invalid_ddl(&mut self, sql: &str, error: SqlError) -> SqlError {
         let mode = self.context.session.lock().variables.sql_mode();
-        let commits = self.in_transaction() && !self.is_read_only() && is_committing_ddl(sql, mode);
-        if commits { self.commit().err().unwrap_or(error) } else { error }
+        if is_committing_ddl(sql, mode) { self.commit().err().unwrap_or(error) } else { error }
     }
 
     pub(super) fn note_ddl_text(&mut self, statement: &Statement, text: &str) {

@@ -19,6 +19,7 @@ use node_sql_types::types::{ColumnMeta, Value};
 use super::locks::statement_tables;
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;
+use super::transactions::Characteristics;
 use super::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
 use crate::connection::BindValues;
 use crate::fault_rule_store::FaultRuleStore;
@@ -195,6 +196,7 @@ impl Session {
                         open,
                         carried: session_state,
                         variables,
+                        overrides,
                     },
                     mut values,
                 )),
@@ -204,7 +206,7 @@ impl Session {
                 if let Some(names) = variables {
                     self.adopt_variables(names.into_iter().zip(settings));
                 }
-                self.follow_writer_transaction(open);
+                self.follow_writer_transaction(open, overrides);
                 let mut session = self.context.session.lock();
                 session.warnings = warnings.into_iter().map(ForwardedCondition::into_warning).collect();
                 session.warning_count = warning_count;
@@ -235,13 +237,16 @@ impl Session {
     }
 
     /// Adopts the writer's transaction state, which an error or a stored procedure may have changed.
-    fn follow_writer_transaction(&mut self, is_open: bool) {
+    fn follow_writer_transaction(&mut self, is_open: bool, overrides: Option<Characteristics>) {
         let was_open = std::mem::replace(&mut self.transaction.is_forwarded, is_open);
         if is_open && !self.keeps_transaction_open() {
             self.start_transaction(None);
-        } else if !is_open && (was_open || self.transaction.is_explicit || !self.in_transaction()) {
+        } else if !is_open
+            && (was_open || self.transaction.is_explicit || overrides.is_some() || !self.in_transaction())
+        {
             self.reset_transaction();
         }
+        self.transaction.overrides = overrides.unwrap_or(self.transaction.overrides);
     }
 
     /// Replaces the session's system variables with those of the session at the other end.
@@ -290,8 +295,8 @@ impl Session {
     }
 
     fn encode_request(&self, sql: &str, bound: BindValues<'_>) -> SqlResult<Vec<u8>> {
+        let (isolation, read_only) = (self.requested_isolation(), self.is_read_only());
         let session = self.context.session.lock();
-
         let own = session.variables.overrides().filter(|(name, _)| *name != READ_CONSISTENCY);
         let (variables, own): (Vec<_>, Vec<_>) = own.unzip();
         let (carried, users) = session_state(&session);
@@ -303,8 +308,10 @@ impl Session {
             database: session.database.clone(),
             matched_rows_count: self.found_rows,
             explicit: self.transaction.is_explicit,
-            isolation: self.transaction.next_isolation.unwrap_or_else(|| session.variables.isolation()),
-            read_only: self.transaction.read_only,
+            isolation,
+            read_only,
+            open: self.in_transaction(),
+            overrides: Some(self.transaction.overrides),
             parameters: bound.parameters.len(),
             declared_types: bound.declared_types.to_vec(),
             parameter_contexts: bound.forwarded_contexts.to_vec(),
@@ -482,6 +489,7 @@ impl ForwardedStatementHandler {
                     open,
                     carried,
                     variables: Some(names),
+                    overrides: Some(session.transaction.overrides),
                 },
                 users.into_iter().chain(settings),
             )?
@@ -512,10 +520,17 @@ impl Session {
         }
         self.found_rows = request.matched_rows_count;
         self.context.session.lock().roles.clone_from(&request.roles);
+        if self.in_transaction() {
+            self.pin_characteristics();
+        }
         self.adopt_variables(request.variables.iter().cloned().zip(own));
         self.apply_forwarded_state(request.carried.clone(), users)?;
         if !self.in_transaction() {
-            self.transaction.next_isolation = Some(request.isolation);
+            self.transaction.overrides = Characteristics {
+                isolation: Some(request.isolation),
+                ..request.overrides.unwrap_or_default()
+            };
+            self.transaction.is_implicit = request.open;
             if request.explicit {
                 self.start_transaction(Some(request.read_only));
             }

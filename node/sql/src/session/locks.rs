@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{
     AlterAction, Ddl, InsertSource, LockStatement, LockedTable, Query, Statement, TableName,
@@ -194,6 +194,8 @@ impl Session {
         let begun = self.begin_snapshot(others_write && !writes);
         if begun.is_err() {
             self.unlock_tables()?;
+        } else {
+            self.start_implicit_transaction();
         }
         begun
     }
@@ -334,15 +336,7 @@ impl Session {
             return Err(SqlError::conflicting_read_lock());
         }
         self.lock_new_names_in_cluster(ddl)?;
-        let mut all = ddl_targets(ddl);
-        if let Ddl::DropDatabase { name, .. } = ddl {
-            let name_of =
-                |table: Arc<TableDef>| TableName { database: name.clone(), table: table.name.clone() };
-            all.extend(self.schema_view().tables(name)?.into_iter().map(name_of));
-            let filling = self.context.instance.tables_being_filled.lock().clone();
-            let own = filling.into_iter().filter(|(database, _)| database == name);
-            all.extend(own.map(|(database, table)| TableName { database, table }));
-        }
+        let mut all = self.tables_changed_by(ddl)?;
         let cluster = self.lock_ddl_targets_in_cluster(ddl, &all)?;
         if cluster.is_some() {
             // The cluster lock includes the metadata locks on this instance.
@@ -365,6 +359,32 @@ impl Session {
             holds.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
         }
         Ok(DdlLocks { _local: holds, _cluster: cluster })
+    }
+
+    fn tables_changed_by(&self, ddl: &Ddl) -> SqlResult<Vec<TableName>> {
+        let (mut all, view) = (ddl_targets(ddl), self.schema_view());
+        match ddl {
+            Ddl::DropDatabase { name, .. } => {
+                all.extend(view.tables(name)?.iter().map(|table| TableName::from_table(table)));
+                let filling = self.context.instance.tables_being_filled.lock().clone();
+                let own = filling.into_iter().filter(|(database, _)| database == name);
+                all.extend(own.map(|(database, table)| TableName { database, table }));
+            }
+            Ddl::DropTrigger { database, name, .. } => {
+                let mut tables = view.tables(database)?;
+                tables.retain(|table| table.triggers.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
+                all.extend(tables.iter().map(|table| TableName::from_table(table)));
+            }
+            // Applications run CREATE TABLE IF NOT EXISTS while others use the table.
+            Ddl::CreateTable { select: None, .. } | Ddl::CreateTableLike { .. } => {
+                let existing = view.permanent_table(&all[0].database, &all[0].table)?;
+                if existing.is_some_and(|table| table.state != TableState::Unfilled) {
+                    all.clear();
+                }
+            }
+            _ => {}
+        }
+        Ok(all)
     }
 
     /// Under LOCK TABLES, locks the new names of renamed tables on the other instances.

@@ -14,6 +14,7 @@ use node_sql_catalog::storage::row_store::RowStore;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::fault_rules::SessionFaults;
+use super::transactions::TransactionState;
 use crate::connection::QueryEngine;
 use crate::schema::SchemaCache;
 use crate::virtual_table::SystemTableProvider;
@@ -22,7 +23,7 @@ use super::background_tasks::BackgroundTasks;
 use super::locks::ExplicitLocks;
 use super::plan_cache::PlanCache;
 use super::store::SessionStore;
-use super::{Session, SessionInterrupt, TransactionState, now_micros};
+use super::{Session, SessionInterrupt, now_micros};
 
 /// Opens sessions and holds the state that all sessions of an instance share.
 pub struct SessionManager {

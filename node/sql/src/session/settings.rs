@@ -2,7 +2,7 @@
 //! the settings that apply when a client connects.
 
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::plan::{IsolationLevel, Query, SetItem, SetValue, VariableScope};
+use node_sql_catalog::plan::{IsolationLevel, SetItem, SetValue, VariableScope};
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -43,7 +43,7 @@ impl Session {
         self.query(&statements, true, sink)
     }
 
-    /// Executes SET. As in MySQL, all values are evaluated before the first one is assigned.
+    /// Executes SET. As in MySQL, all values are evaluated and checked before the first one is assigned.
     pub(super) fn set(&mut self, items: &[SetItem], values: BindValues<'_>) -> SqlResult<()> {
         let (mut assigned, mut has_side_effects) = (Vec::with_capacity(items.len()), false);
         for item in items {
@@ -52,11 +52,30 @@ impl Session {
                 .push(value.map_err(|error| if has_side_effects { error.without_retry() } else { error })?);
             has_side_effects |= item.query().is_some_and(|query| query.calls_stored_functions);
         }
+        for (item, value) in items.iter().zip(&assigned) {
+            self.check_set_item(item, value.as_ref())?;
+        }
         items
             .iter()
             .zip(assigned)
             .try_for_each(|(item, value)| self.set_item(item, value))
             .map_err(SqlError::without_retry)
+    }
+
+    fn check_set_item(&self, item: &SetItem, assigned: Option<&Value>) -> SqlResult<()> {
+        let SetItem::Variable { scope, name, is_one_shot, .. } = item else { return Ok(()) };
+        let level = ["aurora_mm_session_consistency_level", "aurora_replica_read_consistency"];
+        if level.contains(&name.as_str()) && self.in_transaction() {
+            let text = format!("Variable '{name}' cannot be changed while a transaction is open");
+            return Err(SqlError::new(1568, text));
+        }
+        if *is_one_shot && self.in_transaction() {
+            return Err(SqlError::transaction_in_progress());
+        }
+        self.check_scope_allowed(*scope)?;
+        let to = assigned.cloned().map_or(AssignedValue::Default, AssignedValue::Value);
+        self.check_isolation_assignment(name, &to)?;
+        self.context.session.lock().variables.check(*scope, name, to)
     }
 
     fn set_item(&mut self, item: &SetItem, assigned: Option<Value>) -> SqlResult<()> {
@@ -93,16 +112,6 @@ impl Session {
         })
     }
 
-    /// Runs a scalar query and returns its value.
-    pub(super) fn query_scalar(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
-        let mut found = Value::Null;
-        self.run_query(query, values, &mut |row| {
-            found = row.first().cloned().unwrap_or(Value::Null);
-            Ok(())
-        })?;
-        Ok(found)
-    }
-
     /// On Aurora, no account has the privileges for SET GLOBAL.
     fn check_scope_allowed(&self, scope: VariableScope) -> SqlResult<()> {
         if scope == VariableScope::Global
@@ -114,22 +123,15 @@ impl Session {
     }
 
     fn set_variable(&mut self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
-        let level = ["aurora_mm_session_consistency_level", "aurora_replica_read_consistency"];
-        if self.in_transaction() && level.contains(&name) {
-            let text = format!("Variable '{name}' cannot be changed while a transaction is open");
-            return Err(SqlError::new(1568, text));
-        }
-        self.check_scope_allowed(scope)?;
-        self.check_isolation_assignment(name, &to)?;
         let before = self.autocommit();
+        self.update_overrides(scope, name == "transaction_isolation", name == "transaction_read_only");
         self.context.session.lock().set_variable(scope, name, to)?;
-        self.clear_one_shot_settings(scope, name == "transaction_isolation", name == "transaction_read_only");
         if scope == VariableScope::Global {
             self.context.instance.host.on_global_variable_set(&self.context.instance.variables);
         }
         if name == "autocommit" && !before && self.autocommit() {
             // MySQL commits the open transaction when autocommit is switched on.
-            self.commit()?;
+            self.keep_characteristics(Self::commit)?;
         }
         Ok(())
     }
@@ -145,11 +147,14 @@ impl Session {
         }
     }
 
-    /// Applies a session-level setting to the next transaction, in place of an earlier one-shot setting.
-    fn clear_one_shot_settings(&mut self, scope: VariableScope, isolation: bool, read_only: bool) {
-        if scope == VariableScope::Session && !self.transaction.is_explicit {
-            self.transaction.next_isolation.take_if(|_| isolation);
-            self.transaction.next_read_only.take_if(|_| read_only);
+    /// Precedes a change of the session's isolation level or access mode. The change replaces an earlier SET
+    /// TRANSACTION, but does not affect an open transaction.
+    fn update_overrides(&mut self, scope: VariableScope, isolation: bool, read_only: bool) {
+        if self.in_transaction() {
+            self.pin_characteristics();
+        } else if scope == VariableScope::Session {
+            self.transaction.overrides.isolation.take_if(|_| isolation);
+            self.transaction.overrides.read_only.take_if(|_| read_only);
         }
     }
 
@@ -163,16 +168,15 @@ impl Session {
             return Err(SqlError::not_serializable());
         }
         let Some(scope) = scope else {
-            if self.transaction.is_explicit {
-                let text = "Transaction characteristics can't be changed while a transaction is in progress";
-                return Err(SqlError::new(1568, text));
+            if self.in_transaction() {
+                return Err(SqlError::transaction_in_progress());
             }
-            self.transaction.next_isolation = isolation.or(self.transaction.next_isolation);
-            self.transaction.next_read_only = read_only.or(self.transaction.next_read_only);
+            self.transaction.overrides.isolation = isolation.or(self.transaction.overrides.isolation);
+            self.transaction.overrides.read_only = read_only.or(self.transaction.overrides.read_only);
             return Ok(());
         };
         self.check_scope_allowed(scope)?;
-        self.clear_one_shot_settings(scope, isolation.is_some(), read_only.is_some());
+        self.update_overrides(scope, isolation.is_some(), read_only.is_some());
         let mut session = self.context.session.lock();
         if let Some(level) = isolation {
             session.variables.set_isolation(scope, level)?;

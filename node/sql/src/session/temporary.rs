@@ -137,6 +137,7 @@ impl Session {
         self.plans = PlanCache::default();
         let key = (name.database.clone(), name.table.clone());
         self.context.session.lock().temporary_tables.insert(key, stored);
+        self.start_implicit_transaction();
         Ok(true)
     }
 
@@ -161,6 +162,9 @@ impl Session {
         for name in own {
             self.dropped_temporary_tables.extend(self.stored_name(&name));
             self.context.session.lock().temporary_tables.remove(&(name.database, name.table));
+            if only {
+                self.start_implicit_transaction();
+            }
             self.plans = PlanCache::default();
         }
         Ok(if only { Vec::new() } else { others })

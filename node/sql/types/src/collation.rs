@@ -169,9 +169,10 @@ impl Collation {
         }
     }
     /// Returns the start of a LIKE pattern by which all matching strings sort next to each other.
-    pub fn like_prefix(self, pattern: &str) -> &str {
+    pub fn like_prefix<'p>(self, pattern: &'p str, escape: &str) -> &'p str {
         let ends_prefix = |c| {
             !is_like_prefix_char(c)
+                || escape.contains(c)
                 || matches!(self.rule(), CollationRule::Unicode(unicode) if unicode.may_start_contraction(c))
         };
         pattern.split_once(ends_prefix).map_or(pattern, |(prefix, _)| prefix)

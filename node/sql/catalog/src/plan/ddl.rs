@@ -224,6 +224,11 @@ pub enum AlterAction {
         column: String,
         default: Option<ColumnDefault>,
     },
+    /// ALTER COLUMN … SET VISIBLE or INVISIBLE.
+    SetColumnVisibility {
+        column: String,
+        invisible: bool,
+    },
     /// ADD INDEX / UNIQUE / PRIMARY KEY, CREATE INDEX.
     AddIndex(IndexSpec),
     /// DROP INDEX / KEY / PRIMARY KEY (by the name `PRIMARY`).

@@ -15,6 +15,8 @@ pub struct GroupHint {
     pub group_columns: Vec<usize>,
     /// The argument of MIN and MAX.
     pub extreme_column: Option<usize>,
+    /// Whether the query has no groups and needs only the smallest value.
+    pub is_only_minimum: bool,
     /// The number of comparisons in WHERE. A scan may skip rows only if it enforces all of them.
     pub comparisons: usize,
 }

@@ -475,8 +475,15 @@ impl MetadataLockSet {
         }
     }
     pub fn release_all(&mut self) {
-        self.instance.table_locks.release(self.owner, &self.held);
-        self.held.clear();
+        self.release_after(0);
+    }
+    pub fn count(&self) -> usize {
+        self.held.len()
+    }
+    /// Releases all locks except the first `count` that were acquired.
+    pub fn release_after(&mut self, count: usize) {
+        self.instance.table_locks.release(self.owner, self.held.get(count..).unwrap_or_default());
+        self.held.truncate(count);
     }
 }
 

@@ -554,6 +554,10 @@ pub trait StoreTxn: Send {
     /// Returns true if the transaction has changes, or was aborted externally. In the latter case committing
     /// fails, because its changes are lost.
     fn has_writes(&self) -> bool;
+    /// Returns false if the transaction has done nothing but read from its snapshot.
+    fn may_hold_locks(&self) -> bool {
+        true
+    }
     /// Commits the changes to the temporary tables that the session keeps in memory. The transaction stays open.
     fn commit_local_changes(&mut self) {}
     /// Commits, and returns once the transaction is durable and visible on this instance.

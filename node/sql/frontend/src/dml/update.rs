@@ -92,10 +92,14 @@ impl Binder<'_> {
             target.assignments.retain(|(assigned, _)| *assigned != ordinal);
             target.assignments.push((ordinal, list.len()));
             if in_place_table == Some(destination.table) && assignments.len() > 1 {
-                // Later assignments in the same UPDATE see the column's new value.
-                let column = &mut self.scope_mut().tables[destination.table].columns[destination.column];
-                column.sql = saved.as_stored_in_column(defined);
-                column.source = ColumnOrigin::Computed;
+                // Later assignments in the same UPDATE see the column's new value, under each name that a view gives it.
+                let columns = &mut self.scope_mut().tables[destination.table].columns;
+                for column in
+                    columns.iter_mut().filter(|column| column.base == Some((destination.base, ordinal)))
+                {
+                    column.sql = saved.as_stored_in_column(defined);
+                    column.source = ColumnOrigin::Computed;
+                }
             }
             list.push(new_value.sql());
             metas.push(ColumnMeta::expression(defined.name.clone(), new_value.ty));

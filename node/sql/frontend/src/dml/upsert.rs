@@ -6,7 +6,7 @@ use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::{BindParameterSource, OnDuplicateKeyUpdate};
 use node_sql_parser::ast::{
-    Assignment, Expr, ExprKind, InsertStatement, InsertValues, Query, QueryBody, SelectListItem,
+    Assignment, Expr, ExprKind, InsertStatement, InsertValues, QueryBody, SelectListItem,
 };
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -20,7 +20,6 @@ use crate::scope::{Scope, qualified_name};
 use crate::sql::{Sql, sql};
 
 /// Resolves column names and VALUES() in ON DUPLICATE KEY UPDATE.
-
 #[derive(Default)]
 pub(crate) struct OnDuplicateKeyContext {
     pub table: Arc<TableDef>,
@@ -45,23 +44,11 @@ impl OnDuplicateKeyContext {
     }
 }
 
-/// Removes parentheses that enclose a whole query.
-pub(super) fn without_parentheses(query: &Query) -> &Query {
-    match &query.body {
-        QueryBody::Nested(inner)
-            if query.has_no_order_or_limit() && query.with.queries.is_empty() && query.locking.is_empty() =>
-        {
-            without_parentheses(inner)
-        }
-        _ => query,
-    }
-}
-
 impl Binder<'_> {
     /// Returns the tables of INSERT … SELECT that the assignments may read. A grouped query or a UNION has none.
     fn resolve_source_scope(&mut self, source: &InsertValues) -> SqlResult<Scope> {
         let InsertValues::Query(query) = source else { return Ok(Scope::new()) };
-        let query = without_parentheses(query);
+        let query = query.without_parentheses();
         let QueryBody::Select(select) = &query.body else { return Ok(Scope::new()) };
         let is_grouped = !select.group_by.is_empty()
             || select.items.iter().filter_map(SelectListItem::expr).any(has_aggregate);

@@ -8,7 +8,7 @@ use node_sql_types::types::ColumnType;
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
 use crate::query::scan_hints::is_literal_or_parameter;
-use crate::sql::Sql;
+use crate::sql::{Sql, sql};
 
 /// Returns whether a column holds any Unicode string unchanged, up to its length.
 fn is_unicode_varchar(ty: &ColumnType) -> bool {
@@ -38,6 +38,20 @@ impl Binder<'_> {
         Ok(Some(self.compare_values(BinaryOp::Equal, &column, &value)?.sql()))
     }
 
+    /// If WHERE compares a column of an outer-joined table with a constant, returns `column IS NOT NULL`. SQLite
+    /// does not infer that for a virtual table, and needs it to start the join with that table.
+    pub(super) fn implied_inner_join(&self, condition: &Expr) -> Option<Sql> {
+        let ExprKind::Binary(BinaryOp::Equal, column, value) = &condition.kind else { return None };
+        let scope = self.scope();
+        if scope.tables.len() < 2 || scope.clause != "where clause" || !is_literal_or_parameter(value) {
+            return None;
+        }
+        let (table, column) =
+            self.find_column_ref(column).filter(|(table, _)| scope.tables[*table].is_optional)?;
+        let column = Some(scope.tables[table].column(column)).filter(TypedExpr::is_table_column)?;
+        Some(sql!("{} IS NOT NULL", column.sql()))
+    }
+
     /// In a condition or in ORDER BY, returns the hidden column of a functional index that has the value of `expr`.
     pub(super) fn functional_index_column(&self, expr: &Expr, value: &TypedExpr) -> Option<TypedExpr> {
         let scope = self.scope();
@@ -45,13 +59,9 @@ impl Binder<'_> {
             |(_, alias, position)| {
                 let source = scope.tables.iter().position(|table| table.sql == *alias)?;
                 // The same text may name another table's columns, or variables.
-                let is_foreign = |part: &Expr| {
-                    part.column_name().is_some()
-                        && self.find_column_ref(part).is_none_or(|(table, _)| table != source)
-                };
                 let is_usable = matches!(scope.clause, "where clause" | "on clause" | "order clause")
                     && !value.has_extended_scale()
-                    && !expr.contains(is_foreign);
+                    && self.reads_only_tables(expr, source..source + 1);
                 // The column keeps its type when ALTER TABLE changes those that the expression reads.
                 let kind = |ty: &ColumnType| (ty.storage_class(), ty.decimals(), ty.collation());
                 Some(scope.tables[source].column(*position))

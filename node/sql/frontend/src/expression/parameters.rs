@@ -6,6 +6,7 @@
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
 use node_sql_functions::{ArgType, signatures};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FunctionCall};
+use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::ColumnType;
 
@@ -15,6 +16,7 @@ use super::functions::is_integer_argument;
 use super::type_rules::{TypeClass, decimal, fsp, type_class, varchar};
 use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use crate::binder::Binder;
+use crate::query::scan_hints::is_literal_or_parameter;
 use crate::sql::{Sql, sql};
 
 #[derive(Default)]
@@ -173,8 +175,22 @@ impl Binder<'_> {
         self.ctx.parameters.get(number).copied().unwrap_or_default()
     }
 
-    /// Returns whether the pattern of a LIKE is a parameter whose value has a constant prefix.
+    /// Returns whether the pattern of a LIKE is computed once for each execution, and is likely to have a constant prefix.
     pub(super) fn is_bound_prefix_pattern(&mut self, pattern: &Expr) -> bool {
+        if let ExprKind::Function(call) = &pattern.kind
+            && call.name == "concat"
+            && call.database.is_none()
+        {
+            let is_constant = |part: &Expr| match &part.kind {
+                ExprKind::Column { qualifier, name } => self.find_local_variable(qualifier, name).is_some(),
+                _ => is_literal_or_parameter(part),
+            };
+            let has_no_prefix = match call.args.first().map(|first| &first.kind) {
+                Some(ExprKind::Str(text)) => !text.starts_with(is_like_prefix_char),
+                _ => false,
+            };
+            return !has_no_prefix && call.args.iter().all(is_constant);
+        }
         let ExprKind::Param(number) = pattern.kind else { return false };
         self.parameters.set_context(number, ParameterContext::Pattern);
         self.parameter_binding(number) == ParameterBinding::PrefixPattern

@@ -446,6 +446,8 @@ impl Binder<'_> {
             | AlterItem::Options(_)
             | AlterItem::Convert(_)
             | AlterItem::OrderBy(_)
+            | AlterItem::SetDefault(..)
+            | AlterItem::SetVisibility { .. }
             | AlterItem::Action(_) => Ok(()),
         })
     }

@@ -28,11 +28,11 @@ impl Binder<'_> {
         for cte in &with.queries {
             let alias = self.new_alias("w");
             let scopes = self.scopes.clone();
-            let recursive = with.recursive && reads_table(&cte.query.body, &cte.name);
+            let recursive = with.recursive && self.reads_table(&cte.query.body, &cte.name);
             let (uses, calls) = (self.assignments.uses, self.volatility.builtin_calls);
             let selected = match recursive {
                 true => self.bind_nested_query(false, |binder| binder.bind_recursive_cte(cte, &alias))?,
-                false if with.recursive && subquery_reads_table(&cte.query.body, &cte.name) => {
+                false if with.recursive && self.subquery_reads_table(&cte.query.body, &cte.name) => {
                     return Err(multiple_references_error(&cte.name));
                 }
                 false => self.bind_derived_query(&cte.query, SelectOptions::default())?,
@@ -57,26 +57,28 @@ impl Binder<'_> {
         Ok(sql!("{} {} ", word, Sql::join(parts, ", ")))
     }
 
-    /// Returns the position of the CTE that a table name refers to. Unlike in MySQL, the name may differ in case,
-    /// unless there is a table with that name.
+    /// Returns the position of the CTE that a table name refers to.
     pub(crate) fn find_cte(&self, name: &QualifiedName) -> Option<usize> {
-        if name.database.is_some() {
-            return None;
-        }
-        let similar = self.ctes.iter().rposition(|cte| cte.name.eq_ignore_ascii_case(&name.name))?;
-        let exact = self.ctes.iter().rposition(|cte| names_cte(name, &cte.name));
-        exact.or_else(|| self.resolve_table(name).is_err().then_some(similar))
+        self.ctes.iter().rposition(|cte| self.refers_to_cte(name, &cte.name))
+    }
+
+    /// Unlike in MySQL, the name may differ in case, unless it is exactly that of a table or another CTE.
+    fn refers_to_cte(&self, table: &QualifiedName, cte: &str) -> bool {
+        let is_exactly = |cte: &str| table.name == fold_name(cte.to_owned());
+        let is_taken =
+            || self.ctes.iter().any(|other| is_exactly(&other.name)) || self.resolve_table(table).is_ok();
+        table.database.is_none() && (is_exactly(cte) || table.name.eq_ignore_ascii_case(cte) && !is_taken())
     }
 
     /// Binds a recursive CTE. An extra last column, `level`, counts iterations so that runaway recursion can
     /// be stopped; see `next_level`. That column has a collation under which all values are equal, so that
     /// UNION still removes duplicate rows from different iterations.
     fn bind_recursive_cte(&mut self, cte: &Cte, alias: &str) -> SqlResult<BoundQuery> {
-        let name = &cte.name;
+        let (name, query) = (&cte.name, cte.query.without_parentheses());
         // Separate the anchor, which does not reference the CTE, from the recursive members.
-        let (mut first, mut steps) = (&cte.query.body, Vec::new());
+        let (mut first, mut steps) = (&query.body, Vec::new());
         while let QueryBody::Set { op: SetOp::Union, all, left, right } = first
-            && (reads_table(left, name) || reads_table(right, name))
+            && (self.reads_table(left, name) || self.reads_table(right, name))
         {
             // A UNION DISTINCT also applies to the members before it.
             let last_is_all = steps.first().map_or(*all, |(all, _)| *all);
@@ -88,18 +90,18 @@ impl Binder<'_> {
             steps.push((last_is_all, &**right));
             first = left;
         }
-        if !matches!(cte.query.body, QueryBody::Set { .. }) {
+        if !matches!(query.body, QueryBody::Set { .. }) {
             return Err(recursive_cte_error(3573, name, "should contain a UNION"));
         }
-        if steps.is_empty() || reads_table(first, name) {
+        if steps.is_empty() || self.reads_table(first, name) {
             let reason =
                 "should have one or more non-recursive query blocks followed by one or more recursive ones";
             return Err(recursive_cte_error(3574, name, reason));
         }
-        if !cte.query.order_by.is_empty() {
+        if !query.order_by.is_empty() {
             return Err(SqlError::unsupported("ORDER BY over UNION in recursive Common Table Expression"));
         }
-        let own = self.bind_with_clause(&cte.query.with)?;
+        let own = self.bind_with_clause(&query.with)?;
         let first = self.bind_query_body(first, false, SelectOptions::default())?;
         let mut columns = apply_column_names(first.columns, &cte.columns)?;
         for column in &mut columns {
@@ -119,7 +121,7 @@ impl Binder<'_> {
             let step = self.bind_recursive_member(step, name, alias, &columns)?;
             parts.push(sql!(" UNION {}{}", if all { "ALL " } else { "" }, step));
         }
-        let limit = self.bind_limit(cte.query.limit.as_ref())?.clause();
+        let limit = self.bind_limit(query.limit.as_ref())?.clause();
         Ok(BoundQuery::new(sql!("{}{}{}", own, Sql::join(parts, ""), limit), columns))
     }
 
@@ -131,7 +133,7 @@ impl Binder<'_> {
         alias: &str,
         columns: &[ColumnMeta],
     ) -> SqlResult<Sql> {
-        check_recursive_member(body, name)?;
+        self.check_recursive_member(body, name)?;
         let reference_count =
             |binder: &Self| binder.ctes.iter().find(|n| n.sql == alias).map_or(0, |n| n.reference_count);
         let before = reference_count(self);
@@ -175,6 +177,74 @@ impl Binder<'_> {
     pub(crate) fn next_level(&self, cte_name: &str) -> Option<Sql> {
         let mut from = self.scope().tables.iter().filter(|table| table.cte_name.as_deref() == Some(cte_name));
         from.next().map(|table| sql!("next_level({}.level) AS level", &table.sql))
+    }
+
+    /// Rejects the constructs that MySQL does not allow in a recursive member.
+    fn check_recursive_member(&self, body: &QueryBody, name: &str) -> SqlResult<()> {
+        let select = match body {
+            QueryBody::Select(select) if !select.distinct => select,
+            QueryBody::Nested(query) if query.has_no_order_or_limit() => {
+                return self.check_recursive_member(&query.body, name);
+            }
+            QueryBody::Set { left, right, .. } => {
+                return self
+                    .check_recursive_member(left, name)
+                    .and_then(|()| self.check_recursive_member(right, name));
+            }
+            QueryBody::Values(_) => return Ok(()),
+            QueryBody::Select(_) | QueryBody::Nested(_) => {
+                let feature =
+                    "ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression";
+                return Err(SqlError::unsupported(feature));
+            }
+        };
+        let items = select.items.iter().filter_map(SelectListItem::expr);
+        if !select.group_by.is_empty() || items.chain(&select.having).any(has_aggregate_or_window) {
+            let reason = "can contain neither aggregation nor window functions in recursive query block";
+            return Err(recursive_cte_error(3575, name, reason));
+        }
+        if select.from.as_ref().is_some_and(|from| self.is_on_nullable_side(from, name)) {
+            let reason = "must neither be in the right argument of a LEFT JOIN, nor be forced to be non-first with join order hints";
+            return Err(recursive_member_error(3576, name, reason));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the named table is on the nullable side of an outer join.
+    fn is_on_nullable_side(&self, from: &TableRef, name: &str) -> bool {
+        let TableRef::Join { left, right, kind, .. } = from else { return false };
+        let optional = match kind {
+            JoinKind::Left => self.contains_table(right, name),
+            JoinKind::Right => self.contains_table(left, name),
+            JoinKind::Inner => false,
+        };
+        optional || self.is_on_nullable_side(left, name) || self.is_on_nullable_side(right, name)
+    }
+
+    /// Returns whether the named table is in a FROM clause of the query.
+    fn reads_table(&self, body: &QueryBody, name: &str) -> bool {
+        any_select(body, &|select| select.from.as_ref().is_some_and(|from| self.contains_table(from, name)))
+    }
+
+    /// Returns whether a subquery in one of the query's expressions reads the named table.
+    fn subquery_reads_table(&self, body: &QueryBody, name: &str) -> bool {
+        let found = |query: &Query| {
+            self.reads_table(&query.body, name) || self.subquery_reads_table(&query.body, name)
+        };
+        any_select(body, &|select| {
+            select.exprs().any(|expr| expr.contains(|part| part.subquery().is_some_and(found)))
+        })
+    }
+
+    fn contains_table(&self, from: &TableRef, name: &str) -> bool {
+        match from {
+            TableRef::Table { name: table, .. } => self.refers_to_cte(table, name),
+            TableRef::Derived { query, .. } => self.reads_table(&query.body, name),
+            TableRef::Join { left, right, .. } => {
+                self.contains_table(left, name) || self.contains_table(right, name)
+            }
+            TableRef::JsonTable { .. } => false,
+        }
     }
 }
 
@@ -221,46 +291,6 @@ fn recursive_member_error(code: u16, name: &str, reason: &str) -> SqlError {
     SqlError::new(code, format!("{of}, the recursive table {reason}"))
 }
 
-/// Rejects the constructs that MySQL does not allow in a recursive member.
-fn check_recursive_member(body: &QueryBody, name: &str) -> SqlResult<()> {
-    let select = match body {
-        QueryBody::Select(select) if !select.distinct => select,
-        QueryBody::Nested(query) if query.has_no_order_or_limit() => {
-            return check_recursive_member(&query.body, name);
-        }
-        QueryBody::Set { left, right, .. } => {
-            return check_recursive_member(left, name).and_then(|()| check_recursive_member(right, name));
-        }
-        QueryBody::Values(_) => return Ok(()),
-        QueryBody::Select(_) | QueryBody::Nested(_) => {
-            let feature =
-                "ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression";
-            return Err(SqlError::unsupported(feature));
-        }
-    };
-    let items = select.items.iter().filter_map(SelectListItem::expr);
-    if !select.group_by.is_empty() || items.chain(&select.having).any(has_aggregate_or_window) {
-        let reason = "can contain neither aggregation nor window functions in recursive query block";
-        return Err(recursive_cte_error(3575, name, reason));
-    }
-    if select.from.as_ref().is_some_and(|from| is_on_nullable_side(from, name)) {
-        let reason = "must neither be in the right argument of a LEFT JOIN, nor be forced to be non-first with join order hints";
-        return Err(recursive_member_error(3576, name, reason));
-    }
-    Ok(())
-}
-
-/// Returns whether the named table is on the nullable side of an outer join.
-fn is_on_nullable_side(from: &TableRef, name: &str) -> bool {
-    let TableRef::Join { left, right, kind, .. } = from else { return false };
-    let optional = match kind {
-        JoinKind::Left => from_contains_table(right, name),
-        JoinKind::Right => from_contains_table(left, name),
-        JoinKind::Inner => false,
-    };
-    optional || is_on_nullable_side(left, name) || is_on_nullable_side(right, name)
-}
-
 fn recursive_cte_error(code: u16, name: &str, reason: &str) -> SqlError {
     SqlError::new(code, format!("Recursive Common Table Expression '{name}' {reason}"))
 }
@@ -273,32 +303,4 @@ fn any_select(body: &QueryBody, predicate: &dyn Fn(&Select) -> bool) -> bool {
         QueryBody::Set { left, right, .. } => any_select(left, predicate) || any_select(right, predicate),
         QueryBody::Values(_) => false,
     }
-}
-
-/// Returns whether the named table is in a FROM clause of the query.
-fn reads_table(body: &QueryBody, name: &str) -> bool {
-    any_select(body, &|select| select.from.as_ref().is_some_and(|from| from_contains_table(from, name)))
-}
-
-/// Returns whether a subquery in one of the query's expressions reads the named table.
-fn subquery_reads_table(body: &QueryBody, name: &str) -> bool {
-    let found = |query: &Query| reads_table(&query.body, name) || subquery_reads_table(&query.body, name);
-    any_select(body, &|select| {
-        select.exprs().any(|expr| expr.contains(|part| part.subquery().is_some_and(found)))
-    })
-}
-
-fn from_contains_table(from: &TableRef, name: &str) -> bool {
-    match from {
-        TableRef::Table { name: table, .. } => names_cte(table, name),
-        TableRef::Derived { query, .. } => reads_table(&query.body, name),
-        TableRef::Join { left, right, .. } => {
-            from_contains_table(left, name) || from_contains_table(right, name)
-        }
-        TableRef::JsonTable { .. } => false,
-    }
-}
-
-fn names_cte(table: &QualifiedName, cte: &str) -> bool {
-    table.database.is_none() && table.name == fold_name(cte.to_owned())
 }

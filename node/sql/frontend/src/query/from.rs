@@ -239,7 +239,10 @@ impl Binder<'_> {
         }
         self.reject_read_of_modified_table(&table, visible_name)?;
         let sql = self.register_table_use(&table, access, &sql_name);
-        if table.id != 0 && partitions.is_empty() && (changed || locking.is_some()) {
+        // Whether the subquery of an expression such as `IF EXISTS (…)` locks its rows is decided at execution.
+        let may_lock =
+            matches!(&self.scopes[..], [outer, own] if outer.tables.is_empty() && own.tables.is_empty());
+        if table.id != 0 && partitions.is_empty() && (changed || locking.is_some() || may_lock) {
             self.scope_mut().locked_tables.push(sql_name.clone());
         }
         let scope_table = ScopeTable::stored(&table, visible_name, &sql_name, alias.is_none());
@@ -340,9 +343,9 @@ impl Binder<'_> {
         }
         let statement = parse_view(view)?;
         let Statement::Query(mut query) = statement else { return Err(invalid_view_error(table)) };
-        // As in MySQL, a view with ALGORITHM = TEMPTABLE or with a set operation is read without locks.
-        let is_lockable = table.id != 0 && !view.temptable && matches!(query.body, QueryBody::Select(_));
-        if let Some(locking) = locking.filter(|_| is_lockable) {
+        let merged = !view.temptable && is_mergeable(&query);
+        // As in MySQL, a view that must be materialized is read without locks.
+        if let Some(locking) = locking.filter(|_| table.id != 0 && merged) {
             query.locking = vec![LockingClause { tables: Vec::new(), ..locking.clone() }];
         }
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
@@ -352,7 +355,6 @@ impl Binder<'_> {
         self.input.collation = Collation::by_name(&view.creation_context.connection)
             .filter(|_| table.id != 0)
             .unwrap_or(collation);
-        let merged = !view.temptable && is_mergeable(&query);
         let list = match &query.body {
             // A view's ORDER BY may read select items that the statement does not use, so in such a view all
             // items count as read.
@@ -478,6 +480,7 @@ impl Binder<'_> {
             JoinKind::Right => begin.0..middle.0,
         };
         for table in &mut self.scope_mut().tables[outer] {
+            table.is_optional = true;
             table.columns.iter_mut().for_each(|c| c.nullable = true);
         }
         self.scope_mut().clause = "on clause";

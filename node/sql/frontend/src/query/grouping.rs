@@ -11,6 +11,7 @@ use std::ops::Range;
 use node_sql_parser::ast::{
     BinaryOp, Expr, ExprKind, JoinCondition, JoinKind, OrderItem, Query, Select, SelectListItem, TableRef,
 };
+use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::select::{BoundSelectItem, ColumnDependencies};
@@ -166,6 +167,14 @@ impl Binder<'_> {
         }
     }
 
+    /// Returns whether every name in the expression is a column of one of these tables of the innermost query.
+    pub(crate) fn reads_only_tables(&self, expr: &Expr, tables: Range<usize>) -> bool {
+        !expr.contains(|part| {
+            part.column_name().is_some()
+                && self.find_column_ref(part).is_none_or(|(table, _)| !tables.contains(&table))
+        })
+    }
+
     fn referenced_columns(&self, expr: &Expr) -> Vec<ColumnRef> {
         let mut columns = Vec::new();
         expr.walk(&mut |part| columns.extend(self.find_column_ref(part)));
@@ -186,7 +195,9 @@ impl Binder<'_> {
                 determinants: column_refs(determinants),
                 dependents: column_refs(dependents),
             };
-            all.extend(table.dependencies.iter().map(determined));
+            all.extend(
+                table.dependencies.iter().chain(&generated_column_dependencies(table)).map(determined),
+            );
         }
         if let Some(from) = &select.from {
             self.add_join_dependencies(from, 0, &mut all);
@@ -448,6 +459,16 @@ impl Binder<'_> {
         });
         all
     }
+}
+
+/// A generated column depends on the columns that its expression reads.
+fn generated_column_dependencies(table: &ScopeTable) -> ColumnDependencies {
+    let Some(table) = &table.table else { return ColumnDependencies::new() };
+    let dependency = |position: usize| {
+        let names = referenced_column_names(&table.columns[position].generated.as_ref()?.expression).ok()?;
+        Some((names.iter().map(|name| table.column(name)).collect::<Option<_>>()?, vec![position]))
+    };
+    (0..table.columns.len()).filter_map(dependency).collect()
 }
 
 fn has_min_or_max(expr: &Expr) -> bool {

@@ -20,16 +20,37 @@ pub(crate) fn factor_disjunctions(condition: &Expr) -> Cow<'_, Expr> {
             (left, right) => Cow::Owned(combine(BinaryOp::And, left.into_owned(), right.into_owned())),
         },
         BinaryOp::Or => {
-            let branches: Vec<Vec<&Expr>> = condition
+            let (dropped, branches): (Vec<_>, Vec<_>) = condition
                 .split_operands(BinaryOp::Or)
                 .into_iter()
-                .map(|branch| branch.split_operands(BinaryOp::And))
-                .collect();
+                .partition(|branch| is_false_by_syntax(branch));
+            if !dropped.is_empty()
+                && let Some(rest) = combine_all(BinaryOp::Or, branches.iter().copied().cloned())
+            {
+                return Cow::Owned(factor_disjunctions(&rest).into_owned());
+            }
+            let branches: Vec<Vec<&Expr>> =
+                branches.into_iter().map(|branch| branch.split_operands(BinaryOp::And)).collect();
             let found = extract_common_equalities(&branches)
                 .or_else(|| derive_per_table_filters(condition, &branches));
             found.map_or(Cow::Borrowed(condition), Cow::Owned)
         }
         _ => Cow::Borrowed(condition),
+    }
+}
+
+/// Recognizes the unused half of an optional filter such as `5 IS NULL OR id = 5`, which would prevent an index lookup.
+fn is_false_by_syntax(condition: &Expr) -> bool {
+    match &condition.kind {
+        ExprKind::Bool(false) | ExprKind::Int(0) => true,
+        ExprKind::IsNull(value, false) => matches!(
+            value.kind,
+            ExprKind::Int(_) | ExprKind::Decimal(_) | ExprKind::Str(_) | ExprKind::Bytes(_)
+        ),
+        ExprKind::Binary(BinaryOp::Equal, left, right) => {
+            matches!((&left.kind, &right.kind), (ExprKind::Int(left), ExprKind::Int(right)) if left != right)
+        }
+        _ => false,
     }
 }
 

@@ -79,8 +79,7 @@ impl Binder<'_> {
     }
 
     fn group_hint(&self, select: &Select, query: &Query) -> Option<GroupHint> {
-        let ([table], None, true) = (&self.scope().tables[..], &select.having, query.locking.is_empty())
-        else {
+        let ([table], None) = (&self.scope().tables[..], &select.having) else {
             return None;
         };
         let (mut group_columns, mut extreme_column) = (Vec::new(), None);
@@ -112,7 +111,15 @@ impl Binder<'_> {
         let conditions = select.filter.iter().flat_map(|filter| filter.split_operands(BinaryOp::And));
         let comparisons =
             conditions.map(|condition| self.count_comparisons(condition)).sum::<Option<usize>>()?;
-        ignores_duplicates.then_some(GroupHint { group_columns, extreme_column, comparisons })
+        let is_only_minimum = group_columns.is_empty()
+            && extreme_column.is_some()
+            && !select.exprs().any(|expr| expr.contains_call(|call| call.name == "max"));
+        (ignores_duplicates && (query.locking.is_empty() || is_only_minimum)).then_some(GroupHint {
+            group_columns,
+            extreme_column,
+            is_only_minimum,
+            comparisons,
+        })
     }
 
     /// Returns the number of constraints into which SQLite turns a simple condition on one column.

@@ -6,7 +6,7 @@ mod rollup;
 mod rollup_windows;
 mod union;
 
-use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody, Select, TableRef};
+use node_sql_parser::ast::{Expr, ExprKind, Limit, LockingClause, Query, QueryBody, Select, TableRef};
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_types::coercibility::Coercibility;
@@ -68,6 +68,7 @@ pub(crate) struct SelectContext<'a> {
     pub(crate) options: SelectOptions,
     /// The enclosing query, if this SELECT is its entire body.
     pub(crate) query: Option<&'a Query>,
+    pub(crate) locking: &'a [LockingClause],
     /// Whether a set operation compares the result rows, so that columns need explicit collations.
     pub(crate) compared: bool,
     pub(crate) recursion: Option<RecursiveMember<'a>>,
@@ -133,7 +134,7 @@ fn move_locking_to_last_operand(query: &Query) -> Query {
     }
     *last = QueryBody::Nested(Box::new(Query {
         locking: std::mem::take(&mut query.locking),
-        ..Query::from_body(last.clone())
+        ..Query::from_body(last.clone()).without_parentheses().clone()
     }));
     query
 }
@@ -228,7 +229,12 @@ impl Binder<'_> {
         if let QueryBody::Select(select) = &query.body {
             return self.bind_select(
                 select,
-                SelectContext { options, query: Some(query), ..SelectContext::default() },
+                SelectContext {
+                    options,
+                    query: Some(query),
+                    locking: &query.locking,
+                    ..SelectContext::default()
+                },
             );
         }
         // A parenthesized query's ORDER BY applies to a LIMIT that follows the parentheses.
@@ -322,8 +328,11 @@ impl Binder<'_> {
     fn bind_select_in_scope(&mut self, select: &Select, context: SelectContext<'_>) -> SqlResult<BoundQuery> {
         let (options, earlier) = (context.options, self.volatility);
         self.scope_mut().all_are_targets = options.expose_bases;
-        let locking = context.query.map_or(&[][..], |query| &query.locking);
-        let from = select.from.as_ref().map(|from| self.bind_from_with_locking(from, locking)).transpose()?;
+        let from = select
+            .from
+            .as_ref()
+            .map(|from| self.bind_from_with_locking(from, context.locking))
+            .transpose()?;
         let from = Sql::clause("FROM", from.as_ref());
         self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);

@@ -78,12 +78,11 @@ impl Binder<'_> {
         }
         if let (JoinKind::Inner, JoinCondition::On(condition)) = (kind, condition) {
             let tables = first..first + table_count(from);
-            let is_foreign = |part: &Expr| {
-                part.column_name().is_some()
-                    && self.find_column_ref(part).is_none_or(|(table, _)| !tables.contains(&table))
-            };
             found.extend(
-                condition.split_operands(BinaryOp::And).into_iter().filter(|term| !term.contains(is_foreign)),
+                condition
+                    .split_operands(BinaryOp::And)
+                    .into_iter()
+                    .filter(|term| self.reads_only_tables(term, tables.clone())),
             );
         }
     }

@@ -2,15 +2,18 @@
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::{
-    CheckConstraint, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm, ViewCheckOption,
+    CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, Routine, Trigger, ViewAlgorithm, ViewCheckOption,
 };
+use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_catalog::load_data::LoadDataFormat;
 use node_sql_catalog::plan::{
     self, AlterAction, ColumnPosition, Ddl, DiagnosticItem, EventSpec, ExplainFormat, Show, VariableScope,
 };
 use node_sql_catalog::schema::partitions::Partitioning;
+use node_sql_types::types::{ColumnType, StorageClass};
 
 use super::{Expr, IntoTarget, Limit, OrderItem, QualifiedName, Query, TableRef, WithClause};
+use crate::lexer::TokenKind;
 
 /// INSERT and REPLACE.
 #[derive(Clone, Debug, PartialEq)]
@@ -135,12 +138,40 @@ pub struct CreateTable {
     pub select: Option<(plan::InsertKind, Query)>,
 }
 
+/// A DEFAULT clause, whose meaning can depend on the column's type.
+#[derive(Clone, Debug)]
+pub struct WrittenDefault {
+    pub value: ColumnDefault,
+    /// The clause's first token.
+    pub token: TokenKind,
+}
+
+impl WrittenDefault {
+    pub fn for_type(self, ty: &ColumnType) -> ColumnDefault {
+        let is_numeric =
+            matches!(ty.storage_class(), StorageClass::Integer | StorageClass::Real | StorageClass::Decimal);
+        ColumnDefault::Literal(match (&self.token, ty) {
+            (TokenKind::Bytes(bytes), _) if is_numeric => u64_from_be_bytes(bytes).to_string(),
+            (TokenKind::Str(text), ColumnType::Bit(_)) => u64_from_be_bytes(text.as_bytes()).to_string(),
+            (TokenKind::Int(digits), ColumnType::Year) if digits.parse() == Ok(0) => "0000".to_owned(),
+            _ => return self.value,
+        })
+    }
+}
+
 /// One clause of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub enum AlterItem {
     AddColumn(Box<ColumnSpec>, ColumnPosition),
     /// MODIFY or CHANGE, with the column's current name.
     Modify(String, Box<ColumnSpec>, ColumnPosition),
+    /// ALTER COLUMN … SET DEFAULT.
+    SetDefault(String, WrittenDefault),
+    /// ALTER COLUMN … SET VISIBLE or INVISIBLE.
+    SetVisibility {
+        column: String,
+        invisible: bool,
+    },
     AddForeignKey(ForeignKeySpec),
     Rename(QualifiedName),
     Options(TableOptions),

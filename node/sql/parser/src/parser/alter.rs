@@ -114,6 +114,9 @@ impl Parser<'_> {
         if let Some(action) = self.parse_alter_action()? {
             return Ok(AlterItem::Action(action));
         }
+        if self.skip_word("ALTER") {
+            return self.parse_alter_column();
+        }
         if self.skip_word("CONVERT TO") {
             let mut spec = CollationSpec::default();
             self.parse_charset_or_collate(&mut spec)?;
@@ -136,6 +139,16 @@ impl Parser<'_> {
             }
         }
         self.parse_table_options()?.map(AlterItem::Options).ok_or_else(|| self.unexpected())
+    }
+
+    fn parse_alter_column(&mut self) -> SqlResult<AlterItem> {
+        self.skip_word("COLUMN");
+        let column = self.parse_identifier()?;
+        Ok(match self.expect_any_keyword(&["SET DEFAULT", "SET", "DROP DEFAULT"])? {
+            "SET DEFAULT" => AlterItem::SetDefault(column, self.parse_written_default()?),
+            "SET" => AlterItem::SetVisibility { column, invisible: self.expect_one_of(VISIBILITY)? },
+            _ => AlterItem::Action(AlterAction::SetDefault { column, default: None }),
+        })
     }
 
     fn parse_alter_add(&mut self) -> SqlResult<AlterItem> {
@@ -165,14 +178,6 @@ impl Parser<'_> {
             let enforced = !self.skip_word("NOT");
             self.expect_word("ENFORCED")?;
             AlterAction::EnforceCheck { name, enforced }
-        } else if self.skip_word("ALTER") {
-            self.skip_word("COLUMN");
-            let column = self.parse_identifier()?;
-            let default = self.parse_if_keyword("SET DEFAULT", Self::parse_default_value)?;
-            if default.is_none() {
-                self.expect_word("DROP DEFAULT")?;
-            }
-            AlterAction::SetDefault { column, default }
         } else if self.skip_option_name("ALGORITHM") {
             let allowed = ["DEFAULT", "INSTANT", "INPLACE", "COPY"];
             AlterAction::Algorithm(self.parse_keyword_option(&allowed, 1800, "ALGORITHM")?)
@@ -182,9 +187,9 @@ impl Parser<'_> {
                 1801,
                 "LOCK type",
             )?)
-        } else if self.skip_word("ENABLE KEYS") || self.skip_word("DISABLE KEYS") {
+        } else if self.skip_any_keyword(&["ENABLE KEYS", "DISABLE KEYS", "WITHOUT VALIDATION"]).is_some() {
             AlterAction::NoOp
-        } else if self.skip_word("FORCE") {
+        } else if self.skip_any_keyword(&["FORCE", "WITH VALIDATION"]).is_some() {
             AlterAction::Force
         } else {
             return Ok(None);

@@ -6,18 +6,17 @@ use node_sql_catalog::catalog::{
     ParameterMode, Routine, RoutineCharacteristics, RoutineParameter, Trigger, TriggerEvent, ViewAlgorithm,
     ViewCheckOption,
 };
-use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_catalog::plan::{AlterAction, Ddl, IndexSpec, InsertKind, TableName};
 use node_sql_geometry::SpatialReferenceSystem;
 use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::lower_hex;
-use node_sql_types::types::{ColumnType, StorageClass, format_double};
+use node_sql_types::types::{ColumnType, format_double};
 
 use super::Parser;
 use crate::ast::{
     AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, Statement, TableElement,
-    TableOptions, ViewOrProgramOptions,
+    TableOptions, ViewOrProgramOptions, WrittenDefault,
 };
 use crate::column_types::with_collation;
 use crate::identifiers::check_database_name;
@@ -535,38 +534,28 @@ impl Parser<'_> {
 
     /// Parses a DEFAULT value, interpreting it according to the column's type.
     fn parse_typed_default(&mut self, column: &ColumnDef) -> SqlResult<ColumnDefault> {
-        let numeric = matches!(
-            column.ty.storage_class(),
-            StorageClass::Integer | StorageClass::Real | StorageClass::Decimal
-        );
         let invalid = || Err(SqlError::invalid_default(&column.name));
         let is_temporal_literal = self.is_any_keyword(&["DATE", "TIME", "TIMESTAMP"])
             && matches!(self.peek_ahead(1), TokenKind::Str(_));
-        let literal = match self.peek() {
+        match self.peek() {
             _ if self.is_any_keyword(CURRENT_TIMESTAMP_SYNONYMS) => {
                 let fits = is_timestamp_with_precision(&column.ty, self.parse_current_timestamp()?);
-                return if fits { Ok(ColumnDefault::CurrentTimestamp) } else { invalid() };
+                if fits { Ok(ColumnDefault::CurrentTimestamp) } else { invalid() }
             }
-            _ if is_temporal_literal => return invalid(),
-            // A bit or hexadecimal literal is a number if the column is numeric.
-            TokenKind::Bytes(bytes) if numeric => u64_from_be_bytes(bytes).to_string(),
-            TokenKind::Str(text) if matches!(column.ty, ColumnType::Bit(_)) => {
-                u64_from_be_bytes(text.as_bytes()).to_string()
-            }
+            _ if is_temporal_literal => invalid(),
             // An ENUM or SET default must be a member's name, not its index.
             TokenKind::Int(_) if matches!(column.ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => {
-                return invalid();
+                invalid()
             }
-            TokenKind::Int(digits) if column.ty == ColumnType::Year && digits.parse() == Ok(0) => {
-                "0000".to_owned()
-            }
-            _ => return self.parse_default_value(),
-        };
-        self.advance();
-        Ok(ColumnDefault::Literal(literal))
+            _ => Ok(self.parse_written_default()?.for_type(&column.ty)),
+        }
     }
 
-    pub(super) fn parse_default_value(&mut self) -> SqlResult<ColumnDefault> {
+    pub(super) fn parse_written_default(&mut self) -> SqlResult<WrittenDefault> {
+        Ok(WrittenDefault { token: self.peek().clone(), value: self.parse_default_value()? })
+    }
+
+    fn parse_default_value(&mut self) -> SqlResult<ColumnDefault> {
         if self.is_op("(") {
             return Ok(ColumnDefault::Expression(format!("({})", self.parse_expression_source()?)));
         }

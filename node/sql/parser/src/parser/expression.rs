@@ -446,7 +446,9 @@ impl Parser<'_> {
     fn parse_keyword_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
         Ok(match word {
             "CASE" => self.parse_case()?,
-            "DEFAULT" if self.is_op("(") => ExprKind::Default(Some(self.in_parens(Self::parse_identifier)?)),
+            "DEFAULT" if self.is_op("(") => {
+                ExprKind::Default(Some(Box::new(self.in_parens(Self::parse_column_name)?)))
+            }
             "DEFAULT" => ExprKind::Default(None),
             "EXISTS" => ExprKind::Exists(self.parse_subquery()?),
             "ROW" => ExprKind::Row(self.parse_paren_list(Self::parse_expr)?),

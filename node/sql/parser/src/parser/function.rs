@@ -163,9 +163,16 @@ impl Parser<'_> {
         function.args = if several { self.parse_list(Self::parse_expr)? } else { vec![self.parse_expr()?] };
         if is_group_concat {
             function.order_by = self.parse_order_by()?;
-            function.separator = self.parse_if_keyword("SEPARATOR", Self::parse_string)?;
+            function.separator = self.parse_if_keyword("SEPARATOR", Self::parse_group_separator)?;
         }
         Ok(())
+    }
+
+    fn parse_group_separator(&mut self) -> SqlResult<String> {
+        let TokenKind::Bytes(bytes) = self.peek() else { return self.parse_string() };
+        self.advance();
+        String::from_utf8(bytes.clone())
+            .map_err(|_| SqlError::unsupported("a SEPARATOR that is not valid UTF-8"))
     }
 
     /// Parses the arguments of a window function. A row count or offset must be a number or a variable.

@@ -207,6 +207,10 @@ impl StoreTxn for SessionTxn {
         self.local.undo_to(position >> VOLUME_SAVEPOINT_BITS);
         self.volume.rollback_to(Savepoint(position & ((1 << VOLUME_SAVEPOINT_BITS) - 1)));
     }
+    fn may_hold_locks(&self) -> bool {
+        self.volume.may_hold_locks()
+    }
+
     fn has_writes(&self) -> bool {
         !self.local.records.is_empty() || self.volume.has_writes()
     }

@@ -49,10 +49,14 @@ fn locking_clause_applies_to_views_and_to_the_last_select_of_a_union() {
     create_jobs(&mut a);
     a.run("CREATE VIEW plain AS SELECT * FROM job; CREATE VIEW nested AS SELECT * FROM plain");
     a.run("CREATE ALGORITHM = TEMPTABLE VIEW copied AS SELECT * FROM job");
+    a.run("CREATE VIEW grouped AS SELECT state FROM job GROUP BY state");
     for (query, unlocked) in [
         ("SELECT * FROM plain WHERE id = 1 FOR UPDATE", "2 3 4"),
         ("SELECT * FROM nested n WHERE id = 2 FOR SHARE OF n", "1 3 4"),
         ("SELECT * FROM copied FOR UPDATE", "1 2 3 4"),
+        ("SELECT * FROM grouped FOR UPDATE", "1 2 3 4"),
+        ("SELECT state FROM job WHERE id = 1 GROUP BY state WITH ROLLUP FOR UPDATE", "2 3 4"),
+        ("(SELECT 1) UNION (SELECT id FROM job WHERE id = 2) FOR UPDATE", "1 3 4"),
         ("SELECT id FROM job WHERE id = 1 UNION SELECT id FROM job WHERE id = 2 FOR UPDATE", "1 3 4"),
     ] {
         a.run(&format!("BEGIN; {query}"));
@@ -86,4 +90,32 @@ fn nowait_and_skip_locked_conflict_only_with_incompatible_locks() {
     // A missing row has only a gap lock, and gap locks do not conflict with each other.
     a.run("SELECT * FROM job WHERE id = 9 FOR UPDATE");
     assert_eq!(b.rows("SELECT id FROM job WHERE id = 9 FOR UPDATE NOWAIT"), "");
+}
+
+#[test]
+fn selective_conditions_do_not_lock_the_whole_table() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE t (id BIGINT UNSIGNED PRIMARY KEY, price DECIMAL(6, 2) UNIQUE, s CHAR(3) UNIQUE, n INT)");
+    let rows: Vec<String> = (100..200).map(|id| format!("({id}, {id}, {id}, 0)")).collect();
+    a.run(&format!("INSERT INTO t VALUES {}", rows.join(", ")));
+    for (statement, value) in [
+        ("UPDATE t SET n = 1 WHERE id = ?", "150e0"),
+        ("UPDATE t SET n = 1 WHERE price = ?", "150e0"),
+        ("UPDATE t SET n = 1 WHERE 150 IS NULL OR id = ?", "150"),
+        ("UPDATE t LEFT JOIN t AS u ON u.id = t.id SET t.n = 1 WHERE u.s = ?", "'150'"),
+        ("SELECT * FROM t WHERE s LIKE ? ESCAPE '!' FOR UPDATE", "'150%'"),
+        ("SELECT * FROM t WHERE s LIKE CONCAT(?, '%') FOR UPDATE", "'150'"),
+        ("SELECT MIN(id) FROM t WHERE id >= ? FOR UPDATE", "150"),
+    ] {
+        a.run(&format!(
+            "PREPARE s FROM \"{statement}\"; SET @value = {value}; BEGIN; EXECUTE s USING @value"
+        ));
+        assert_eq!(
+            b.rows("SELECT COUNT(n), SUM(id = 150) FROM t FOR UPDATE SKIP LOCKED"),
+            "99,0",
+            "{statement}"
+        );
+        a.run("ROLLBACK");
+    }
 }

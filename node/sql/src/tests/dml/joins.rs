@@ -21,7 +21,7 @@ fn client(server: &TestServer) -> TestClient {
     client
 }
 
-/// Returns a query's rows and its number of store reads. With `locked`, no hash join is used.
+/// Returns a query's rows and its number of store reads. With `locked`, it takes shared locks.
 fn rows(server: &TestServer, client: &mut TestClient, query: &str, locked: bool) -> (String, u64) {
     client.run(&format!(
         "SET TRANSACTION ISOLATION LEVEL {}",
@@ -55,7 +55,9 @@ fn hash_join_returns_the_same_rows_as_nested_loops() {
         let order = if ordered { "" } else { " ORDER BY a.id, b.x, b.y" };
         let query = format!("SELECT a.id, b.x, b.y, b.s, b.d, b.at, b.late, b.v FROM {from}{order}");
         let (gathered, few) = rows(&server, &mut client, &query, false);
-        let (alone, many) = rows(&server, &mut client, &query, true);
+        assert_eq!(rows(&server, &mut client, &query, true).0, gathered, "{from}");
+        // An explicit locking clause prevents a hash join.
+        let (alone, many) = rows(&server, &mut client, &format!("{query} FOR SHARE"), true);
         assert_eq!(gathered, alone, "{from}");
         assert!(few < many, "{from}: {few} reads, {many} without gathering");
     }
@@ -75,7 +77,22 @@ fn subqueries_use_hash_joins_too() {
         let query = format!("SELECT a.id FROM a WHERE {condition} ORDER BY id");
         let gathered = rows(&server, &mut client, &query, false).0;
         assert_eq!(gathered, rows(&server, &mut client, &query, true).0, "{condition}");
+        let nested_loops = query.replace(") ORDER BY id", " FOR SHARE) ORDER BY id");
+        assert_eq!(gathered, rows(&server, &mut client, &nested_loops, true).0, "{condition}");
     }
+}
+
+#[test]
+fn hash_join_with_shared_locks_reads_the_latest_rows() {
+    let server = TestServer::new();
+    let mut client = client(&server);
+    client.run("BEGIN; SELECT COUNT(*) FROM b");
+    server.client().run("UPDATE b SET late = 300");
+    let before = server.store.reads();
+    client.run("SET @n = (SELECT COUNT(*) FROM a STRAIGHT_JOIN b ON b.late = a.id)");
+    let reads = server.store.reads() - before;
+    assert_eq!(client.rows("SELECT @n"), "300");
+    assert!(reads < 3000, "{reads} reads");
 }
 
 #[test]

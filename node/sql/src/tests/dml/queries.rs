@@ -70,3 +70,9 @@ fn aurora_reports_volume_status_and_forwarded_sessions() {
     let forwarded = "SELECT * FROM information_schema.aurora_forwarding_processlist";
     assert_eq!(client.run(forwarded).columns.len(), 13);
 }
+
+#[test]
+fn recursive_cte_may_name_itself_in_another_case() {
+    let query = "WITH RECURSIVE Cte (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM cte WHERE n < 3) SELECT SUM(n) FROM Cte";
+    assert_eq!(TestServer::new().client().rows(query), "6");
+}

@@ -205,6 +205,7 @@ messages! {
     1526 no_partition(value) "Table has no partition for value {value}"
     1539 unknown_event(name) "Unknown event '{name}'"
     1564 partition_function_is_not_allowed() "This partition function is not allowed"
+    1568 transaction_in_progress() "Transaction characteristics can't be changed while a transaction is in progress"
     1576 event_recursion_forbidden() "Recursion of EVENT DDL statements is forbidden when body is present"
     1583 wrong_parameters_to_native_fct(name) "Incorrect parameters in the call to native function '{name}'"
     1621 session_variable_is_read_only(name) "SESSION variable '{name}' is read-only. Use SET GLOBAL to assign the value"

@@ -139,6 +139,11 @@ impl Binder<'_> {
         let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
         let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?;
         let collation = if binary { "BINARY" } else { common.sqlite_name() };
+        let literal_escape = match escape.map(|escape| &escape.kind) {
+            None => Some(""),
+            Some(ExprKind::Str(escape)) => Some(escape.as_str()),
+            Some(_) => None,
+        };
         let escape = self.bind_like_escape(escape)?;
         let text = value.as_string();
         let mode = quote_text(if binary { "bytes" } else { collation });
@@ -155,7 +160,7 @@ impl Binder<'_> {
         {
             // This always-true condition passes the pattern to the scan of a system table.
             sql = sql!("({} AND {} IS NOT ifnull(CAST({} AS BLOB),x''))", sql, &text, pattern.sql());
-        } else if escape.is_none()
+        } else if let Some(escape) = literal_escape
             && type_class(&value.ty) == TypeClass::Text
             && value.implied_collation() == Some(collation)
         {
@@ -163,11 +168,16 @@ impl Binder<'_> {
             let constant = |text: &str| TypedExpr::literal(text.into(), ColumnType::varchar(26)).sql();
             // In some collations, all supplementary characters have the weight of the last one.
             let padding = "\u{10FFFF}".repeat(32);
-            let bounds = match pattern.string_literal().map(|pattern| common.like_prefix(pattern)) {
+            let bounds = match pattern.string_literal().map(|pattern| common.like_prefix(pattern, escape)) {
                 Some("") => None,
                 Some(prefix) => Some((constant(prefix), constant(&[prefix, &padding].concat()))),
                 None => has_bound_prefix.then(|| {
-                    let prefix = sql!("like_prefix({},{})", pattern.sql(), usize::from(common.info().id));
+                    let prefix = sql!(
+                        "like_prefix({},{},{})",
+                        pattern.sql(),
+                        usize::from(common.info().id),
+                        constant(escape)
+                    );
                     (prefix.clone(), sql!("({} || {})", prefix, constant(&padding)))
                 }),
             };

@@ -100,6 +100,24 @@ fn is_rounded_to_double(integer: &TypedExpr, double: &TypedExpr) -> bool {
         && (double.is_column() || is_selected && !double.constant)
 }
 
+/// Converts a bound or literal double for a comparison that leaves `column` unchanged, so that an index can be used.
+fn double_for_column(double: &TypedExpr, column: &TypedExpr) -> Option<Sql> {
+    if type_class(&double.ty) != TypeClass::Double
+        || !(double.is_parameter() || double.is_literal())
+        || !column.is_table_column()
+    {
+        return None;
+    }
+    match &column.ty {
+        // Decimals of up to 15 digits have the same order as their doubles.
+        ColumnType::Decimal { precision: ..=15, .. } => Some(sql!("my_text({})", double.sql())),
+        ty if ty.can_exceed_i64() && double.is_parameter() => {
+            Some(sql!("unsigned_operand({})", double.sql()))
+        }
+        _ => None,
+    }
+}
+
 impl Binder<'_> {
     /// MySQL converts a string that a condition compares with a column while it plans the statement. Elsewhere, an
     /// invalid number is reported only if it is evaluated.
@@ -128,6 +146,12 @@ impl Binder<'_> {
                 || left.is_table_column()
                 || right.is_table_column();
             return (if named { left.sql() } else { left.sql().collate("dec") }, right.sql());
+        }
+        if let Some(right) = double_for_column(right, left) {
+            return (left.sql(), right);
+        }
+        if let Some(left) = double_for_column(left, right) {
+            return (left, right.sql());
         }
         let double = l == TypeClass::Double || r == TypeClass::Double;
         if is_rounded_to_double(left, right) || is_rounded_to_double(right, left) {

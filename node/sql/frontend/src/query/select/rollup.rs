@@ -49,6 +49,7 @@ impl Binder<'_> {
                 SelectContext {
                     rollup_level: Some(grouped),
                     sort_key_count: count,
+                    locking: query.map_or(&[], |query| &query.locking),
                     ..SelectContext::default()
                 },
             )?;

@@ -109,7 +109,9 @@ impl Binder<'_> {
         let columns = (0..groups.items.len()).map(column_name).collect();
         // With a LIMIT, the derived table keeps the order of its rows.
         let all = Limit { count: Expr::synthetic(ExprKind::Int(u64::MAX)), offset: None };
-        let groups = Query { limit: Some(all), ..Query::from_body(QueryBody::Select(groups.into())) };
+        let locking = query.map(|query| query.locking.clone()).unwrap_or_default();
+        let groups =
+            Query { limit: Some(all), locking, ..Query::from_body(QueryBody::Select(groups.into())) };
         outer.from =
             Some(TableRef::Derived { query: groups.into(), alias: String::new(), columns, lateral: false });
         self.bind_query(
