@@ -1,6 +1,6 @@
 """`make compat` runs the same tests on Borealis and MySQL 8.0, and writes docs/internals/compatibility-results.md.
 
-usage: python3 compat [--parts statements,random,parameters,repreparation,values,side-effects,stored-programs,changes,forwarding,schedules,cluster-schedules,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,binary-log] [--only REGEX] [--output FILE]
+usage: python3 compat [--parts statements,random,parameters,repreparation,values,side-effects,stored-programs,changes,transaction-control,forwarding,schedules,cluster-schedules,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,binary-log] [--only REGEX] [--output FILE]
 
 --only        of MariaDB's scripts, those whose names match; the page stays as it is
 --seconds     limit for each script

@@ -23,6 +23,8 @@ STATEMENTS = (
     "ROLLBACK",
     "COMMIT AND CHAIN",
     "SET autocommit = {} % 2",
+    "SET TRANSACTION READ ONLY",
+    "SET transaction_read_only = {} DIV 4",
     "INSERT INTO t VALUES ({}, 1)",
     "DELETE FROM t WHERE id = {}",
     "UPDATE t SET n = n + {}",
@@ -50,7 +52,7 @@ IDENTICAL, OTHER_RESULT = "identical", "a result differs"
 
 def run(script: list[str], session: Connection, observer: Connection) -> list[tuple[str, str, str]]:
     """Returns each statement's result, and the committed rows after it."""
-    for sql in ("SET autocommit = 1, @n = 0", "DELETE FROM t"):
+    for sql in ("SET autocommit = 1, transaction_read_only = 0, @n = 0", "DELETE FROM t"):
         session.query(sql)
     return [(sql, execute(session, sql), execute(observer, "SELECT * FROM t")) for sql in [*script, "ROLLBACK"]]
 

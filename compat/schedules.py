@@ -48,6 +48,8 @@ STATEMENTS = (
     "UPDATE t JOIN p ON p.id = t.k SET t.v = t.v + p.v WHERE t.id = {a}",
     "UPDATE p SET v = (SELECT COUNT(*) FROM t WHERE {where}) WHERE id = {a}",
     "INSERT INTO p SELECT {key}, COUNT(*) FROM t WHERE {where}",
+    "WITH c AS (SELECT SUM(v) AS s FROM t WHERE {where}) UPDATE p SET v = (SELECT s FROM c) WHERE id = {a}",
+    "SET @total = (SELECT SUM(v) FROM t WHERE {where})",
     "UPDATE p SET v = v + 1 WHERE id = {a}",
     "UPDATE p SET id = {key} WHERE id = {a}",
 )

@@ -22,6 +22,7 @@ WORKLOADS = {
     "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
     "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150, 100.0),
     "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60, 100.0),
+    "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60, 100.0),
     "forwarding": Workload("random sessions on a forwarding replica, compared with the writer", 200, 20, 100.0),
     "schedules": Workload("random schedules of transactions on one writer", 5_000, 100, 93.0),
     "cluster-schedules": Workload(
@@ -39,21 +40,23 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, l
     import schedules
     import side_effects
     import stored_programs
+    import transaction_control
     import values
     from statements import Server
 
     mysql, borealis = servers
     pair = [Server(server.login, server.revive) for server in servers]
-    on_one_session = {
+    on_one_instance = {
         "parameters": parameters.compare,
         "repreparation": repreparation.compare,
         "values": values.compare,
         "side-effects": side_effects.compare,
         "stored-programs": stored_programs.compare,
         "changes": changes.compare,
+        "transaction-control": transaction_control.compare,
     }
-    if part in on_one_session:
-        return on_one_session[part](pair, seed, count, log)
+    if part in on_one_instance:
+        return on_one_instance[part](pair, seed, count, log)
     if part == "forwarding":
         return forwarding.compare(borealis.login, borealis.reader, seed, count, log)
     if part == "cluster-schedules":

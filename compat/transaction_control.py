@@ -1,0 +1,110 @@
+"""Runs random statements that start, end or configure a transaction, explicitly or implicitly.
+
+After each one, it compares the result, the status flags, and the rows and locks that a second session sees. That session
+also increments a counter, which shows when the first one takes its snapshots.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from typing import TextIO
+
+from pymysql.connections import Connection
+from schedules import execute
+from statements import Server
+from templates import Expander
+
+IDENTICAL, OTHER_RESULT = "identical", "a result, status or lock differs"
+STEPS = 14
+# SERVER_STATUS_IN_TRANS, SERVER_STATUS_AUTOCOMMIT and SERVER_STATUS_IN_TRANS_READONLY.
+TRANSACTION_FLAGS = 0x2003
+COM_RESET_CONNECTION = 0x1F
+SCHEMA = (
+    "DROP DATABASE IF EXISTS control",
+    "CREATE DATABASE control",
+    "USE control",
+    "CREATE TABLE t (id INT PRIMARY KEY)",
+    "CREATE TABLE counter (id INT PRIMARY KEY, n INT)",
+    "CREATE TABLE other (id INT)",
+    "CREATE FUNCTION constant() RETURNS INT NO SQL RETURN 1",
+    "CREATE FUNCTION counted() RETURNS INT READS SQL DATA RETURN (SELECT n FROM counter)",
+    "CREATE FUNCTION added(x INT) RETURNS INT DETERMINISTIC BEGIN INSERT INTO t VALUES (x); RETURN x; END",
+    "CREATE PROCEDURE complete(x INT) BEGIN START TRANSACTION; INSERT INTO t VALUES (x); COMMIT; END",
+    "CREATE PROCEDURE add_two(x INT) BEGIN INSERT INTO t VALUES (x + 1); INSERT INTO t VALUES (x); END",
+    "CREATE PROCEDURE read_twice() BEGIN DO constant(); SELECT n INTO @n FROM counter; SELECT n FROM counter; END",
+)
+TERMS = {
+    "ID": "{1|2|3|4}",
+    "MODE": "READ {ONLY|WRITE}",
+    "LEVEL": "ISOLATION LEVEL {READ COMMITTED|REPEATABLE READ|SERIALIZABLE}",
+}
+STATEMENTS = (
+    "{BEGIN|START TRANSACTION {$MODE|WITH CONSISTENT SNAPSHOT}}",
+    "{COMMIT|ROLLBACK}{|| AND CHAIN}",
+    "{SAVEPOINT|SAVEPOINT|ROLLBACK TO|ROLLBACK TO|RELEASE SAVEPOINT} {a|a|b}",
+    "SET {|SESSION }TRANSACTION {$MODE|$LEVEL|$LEVEL}",
+    "SET {autocommit = {0|1}|{@@|}transaction_{read_only = {0|1}|isolation = 'READ-COMMITTED'}}{|||, sql_mode = 'wrong'}",
+    "{INSERT INTO t VALUES ($ID){|, ($ID)}|DELETE FROM t WHERE id = $ID|SELECT added($ID)}",
+    "SELECT {n FROM counter|n FROM counter|counted()|* FROM t{|| FOR SHARE| FOR UPDATE}}",
+    "{SELECT n FROM counter|CALL {complete($ID)|add_two($ID)|read_twice()}}",
+    "{SELECT {1|constant()|* FROM missing|* FROM performance_schema.users WHERE user = ''}|SET @n = {1|counted()}|USE control}",
+    "{{CREATE TEMPORARY TABLE own {(id INT)|SELECT n FROM counter}|DROP TEMPORARY TABLE own}|INSERT INTO own VALUES (1)|TABLE own}",
+    (
+        "{LOCK TABLES {t {READ|WRITE}, counter READ|missing READ}|UNLOCK TABLES|DROP TABLE {|IF EXISTS }missing|FLUSH STATUS"
+        "|ALTER TABLE {other|missing} COMMENT ''|CHECK TABLE other|XA {START 'x'|END 'x'|COMMIT 'x' ONE PHASE|ROLLBACK 'x'}}"
+    ),
+)
+METADATA_LOCKS = (
+    "SELECT DISTINCT object_name, lock_type IN ('SHARED_READ_ONLY', 'SHARED_NO_READ_WRITE') "
+    "FROM performance_schema.metadata_locks WHERE object_schema = 'control' AND object_name IN ('t', 'counter') ORDER BY 1, 2"
+)
+
+
+def observe(session: Connection, observer: Connection, sql: str) -> list[object]:
+    # A statement may have several faults, of which the servers report different ones.
+    result = re.sub(r"error \d+", "error", execute(session, sql))
+    # An error packet has no status flags.
+    session.ping(reconnect=False)
+    seen: list[object] = [result, hex(session.server_status & TRANSACTION_FLAGS)]
+    with observer.cursor() as cursor:
+        cursor.execute(METADATA_LOCKS)
+        locks = cursor.fetchall()
+    if any(int(is_explicit) for _, is_explicit in locks):
+        return [*seen, "LOCK TABLES"]
+    counter = execute(observer, "SELECT n FROM counter FOR UPDATE NOWAIT")
+    if not counter.startswith("error"):
+        observer.query("UPDATE counter SET n = n + 1")
+    return [*seen, locks, counter, execute(observer, "SELECT * FROM t")]
+
+
+def first_difference(pairs: list[tuple[Connection, Connection]], script: Sequence[str]) -> list[object]:
+    """Returns the statements up to the first difference and what each server shows there, or else nothing."""
+    for session, observer in pairs:
+        session._execute_command(COM_RESET_CONNECTION, b"")  # noqa: SLF001 (PyMySQL has no method for this command)
+        session._read_ok_packet()  # noqa: SLF001
+        for sql in ("DELETE FROM t", "REPLACE INTO counter VALUES (1, 0)"):
+            observer.query(sql)
+    for count, sql in enumerate(script, 1):
+        expected, found = (observe(*pair, sql) for pair in pairs)
+        if expected != found:
+            return [*script[:count], expected, found]
+    return []
+
+
+def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
+    pairs, verdicts = [], Counter[str]()
+    for server in servers:
+        observer = server.connect(None)
+        for sql in SCHEMA:
+            observer.query(sql)
+        pairs.append((server.connect("control"), observer))
+    for number in range(count):
+        expander = Expander(f"{seed} {number}", TERMS)
+        templates = ["SET autocommit = {0|1}", *expander.choices(STATEMENTS, k=STEPS)]
+        difference = first_difference(pairs, [expander.expand(template) for template in templates])
+        verdicts[OTHER_RESULT if difference else IDENTICAL] += 1
+        if difference:
+            print(*difference, sep="\t", file=log, flush=True)
+    for session, _ in pairs:
+        session.close()
+    return verdicts
