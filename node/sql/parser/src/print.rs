@@ -147,12 +147,7 @@ pub trait ExprPrinter {
             ExprKind::Quantified(op, value, all, query) => self.print_quantified(*op, value, *all, query)?,
             ExprKind::Row(items) => format!("({})", self.print_list(items)?),
             ExprKind::Match(columns, against, mode) => self.print_match(columns, against, *mode)?,
-            ExprKind::Default(Some(column)) => {
-                let (qualifier, name) = &**column;
-                let parts: Vec<_> =
-                    qualifier.iter().chain([name]).map(|part| quote_identifier(part)).collect();
-                format!("default({})", parts.join("."))
-            }
+            ExprKind::Default(Some(column)) => print_default(&column.0, &column.1),
             ExprKind::Default(None)
             | ExprKind::Param(_)
             | ExprKind::UserVar(_)
@@ -471,4 +466,9 @@ fn canonical_function_name(name: &str) -> &str {
         "current_time" => "curtime",
         other => other,
     }
+}
+
+fn print_default(qualifier: &[String], name: &str) -> String {
+    let parts: Vec<_> = qualifier.iter().map(String::as_str).chain([name]).map(quote_identifier).collect();
+    format!("default({})", parts.join("."))
 }
