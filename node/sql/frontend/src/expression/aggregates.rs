@@ -68,12 +68,12 @@ fn wrap_in_subquery(value: TypedExpr, from: &'static str) -> TypedExpr {
     TypedExpr { node: TypedExprKind::Subquery { sql, reads_tables: !from.is_empty() }, ..value }
 }
 
-/// Converts a function argument to the value that MySQL would read back from a temporary table. For a window
-/// function (`over`), a decimal is rounded to its display scale. The result of a conditional expression
+/// Converts a function argument to the value that MySQL would read back from a temporary table. With `rounds`,
+/// a decimal is rounded to its display scale. The result of a conditional expression
 /// becomes a plain string.
-fn as_read_from_temp_table(value: TypedExpr, over: bool) -> TypedExpr {
-    let digits = if over { DecimalScale::Declared } else { value.digits };
-    let sql = if over { value.sql() } else { value.unrounded().sql() };
+fn as_read_from_temp_table(value: TypedExpr, rounds: bool) -> TypedExpr {
+    let digits = if rounds { DecimalScale::Declared } else { value.digits };
+    let sql = if rounds { value.sql() } else { value.unrounded().sql() };
     let sql = match &value.node {
         _ if value.constant => return value,
 
@@ -234,7 +234,8 @@ impl Binder<'_> {
         if (over.is_some() || call.distinct) && reads_rows {
             // MySQL first writes the rows to a temporary table, which rounds decimals to their display scale
             // and turns the results of IF and CASE into plain strings.
-            args = args.into_iter().map(|arg| as_read_from_temp_table(arg, over.is_some())).collect();
+            let rounds = over.is_some() || matches!(&*call.name, "sum" | "avg");
+            args = args.into_iter().map(|arg| as_read_from_temp_table(arg, rounds)).collect();
         }
         if function_kind == AggregateOrWindowKind::Window {
             self.check_window_count_argument(call, &args)?;
