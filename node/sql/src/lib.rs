@@ -29,6 +29,7 @@ pub mod show;
 mod spill;
 mod statement_functions;
 mod stored_programs;
+mod system_variables;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

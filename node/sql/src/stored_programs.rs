@@ -87,7 +87,8 @@ impl<'a> FunctionOrTriggerRunner<'a> {
             SetItem::Variable { is_one_shot: true, .. } => Err(SqlError::transaction_in_progress()),
             SetItem::Variable { scope, name, value, .. } => {
                 let value = evaluate(value)?.map_or(AssignedValue::Default, AssignedValue::Value);
-                session().set_variable(*scope, name, value)
+                self.engine.check_assignment(*scope, name, &value, true)?;
+                self.engine.assign_variable(*scope, name, value)
             }
             SetItem::Names { charset, collation, literals } => {
                 session().variables.set_names(charset.as_deref(), collation.as_deref(), *literals)

@@ -1,8 +1,8 @@
 //! Chooses the isolation level at which a transaction runs, and warns if it is weaker than requested.
 
 use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::variables::{AssignedValue, NO_EFFECT_WARNING};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_catalog::variables::NO_EFFECT_WARNING;
+use node_sql_types::error::SqlError;
 
 use super::Session;
 
@@ -48,20 +48,5 @@ impl Session {
         if let Some(text) = warning {
             self.context.session.lock().add_warnings(&[SqlError::new(NO_EFFECT_WARNING, text)]);
         }
-    }
-
-    /// Returns error 1235 if the assignment selects SERIALIZABLE and the cluster does not support that level.
-    pub(super) fn check_isolation_assignment(&self, name: &str, to: &AssignedValue) -> SqlResult<()> {
-        let AssignedValue::Value(value) = to else { return Ok(()) };
-        // A level can also be given as its position in the list of levels.
-        let is_serializable =
-            || ["SERIALIZABLE", "3"].iter().any(|text| value.text().eq_ignore_ascii_case(text));
-        if matches!(name, "transaction_isolation" | "tx_isolation")
-            && is_serializable()
-            && !self.store.supports_serializable()
-        {
-            return Err(SqlError::not_serializable());
-        }
-        Ok(())
     }
 }

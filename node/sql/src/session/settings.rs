@@ -64,17 +64,11 @@ impl Session {
 
     fn check_set_item(&self, item: &SetItem, assigned: Option<&Value>) -> SqlResult<()> {
         let SetItem::Variable { scope, name, is_one_shot, .. } = item else { return Ok(()) };
-        let level = ["aurora_mm_session_consistency_level", "aurora_replica_read_consistency"];
-        if level.contains(&name.as_str()) && self.in_transaction() {
-            let text = format!("Variable '{name}' cannot be changed while a transaction is open");
-            return Err(SqlError::new(1568, text));
-        }
         if *is_one_shot && self.in_transaction() {
             return Err(SqlError::transaction_in_progress());
         }
-        self.check_scope_allowed(*scope)?;
         let to = assigned.cloned().map_or(AssignedValue::Default, AssignedValue::Value);
-        self.check_isolation_assignment(name, &to)?;
+        self.engine.check_assignment(*scope, name, &to, self.in_transaction())?;
         self.context.session.lock().variables.check(*scope, name, to)
     }
 
@@ -112,23 +106,10 @@ impl Session {
         })
     }
 
-    /// On Aurora, no account has the privileges for SET GLOBAL.
-    fn check_scope_allowed(&self, scope: VariableScope) -> SqlResult<()> {
-        if scope == VariableScope::Global
-            && !self.context.session.lock().variables.is_enabled("borealis_allow_set_global")
-        {
-            return Err(SqlError::specific_access_denied_error("SUPER or SYSTEM_VARIABLES_ADMIN"));
-        }
-        Ok(())
-    }
-
     fn set_variable(&mut self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
         let before = self.autocommit();
         self.update_overrides(scope, name == "transaction_isolation", name == "transaction_read_only");
-        self.context.session.lock().set_variable(scope, name, to)?;
-        if scope == VariableScope::Global {
-            self.context.instance.host.on_global_variable_set(&self.context.instance.variables);
-        }
+        self.engine.assign_variable(scope, name, to)?;
         if name == "autocommit" && !before && self.autocommit() {
             // MySQL commits the open transaction when autocommit is switched on.
             self.keep_characteristics(Self::commit)?;
@@ -175,7 +156,7 @@ impl Session {
             self.transaction.overrides.read_only = read_only.or(self.transaction.overrides.read_only);
             return Ok(());
         };
-        self.check_scope_allowed(scope)?;
+        self.engine.check_scope_allowed(scope)?;
         self.update_overrides(scope, isolation.is_some(), read_only.is_some());
         let mut session = self.context.session.lock();
         if let Some(level) = isolation {

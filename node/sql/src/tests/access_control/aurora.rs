@@ -130,3 +130,14 @@ fn unsupported_aurora_syntax_fails_with_1235_when_it_runs() {
     assert_eq!(client.error("CALL mysql.rds_no_such_procedure").0, 1305);
     assert_eq!(client.rows("SELECT COUNT(*) FROM mysql.aurora_s3_load_history"), "0");
 }
+
+#[test]
+fn stored_functions_follow_the_rules_for_system_variables() {
+    let mut client = TestServer::new().with_parameters(&[("borealis_allow_set_global", "OFF")]).client();
+    for (assignment, code) in
+        [("GLOBAL wait_timeout = 5", 1227), ("aurora_replica_read_consistency = 'GLOBAL'", 1568)]
+    {
+        client.run(&format!("CREATE FUNCTION f{code}() RETURNS INT BEGIN SET {assignment}; RETURN 1; END"));
+        assert_eq!(client.error(&format!("SELECT f{code}()")).0, code);
+    }
+}
