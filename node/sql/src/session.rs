@@ -624,11 +624,12 @@ impl Session {
     }
 
     fn completion(&self) -> StatementCompletion {
-        let in_read_only_transaction = self.in_read_only_transaction();
+        let in_transaction = self.in_transaction();
+        let in_read_only_transaction = in_transaction && self.is_read_only();
         let session = self.context.session.lock();
         StatementCompletion {
             warnings: u16::try_from(session.warning_count).unwrap_or(u16::MAX),
-            in_transaction: self.in_transaction(),
+            in_transaction,
             in_read_only_transaction,
             autocommit: session.variables.autocommit(),
             no_backslash_escapes: session.variables.no_backslash_escapes(),

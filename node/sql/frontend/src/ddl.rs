@@ -23,7 +23,7 @@ use node_sql_catalog::plan::{
     TableReference,
 };
 use node_sql_catalog::schema::indexes::{
-    build_index_def, check_key_lengths, check_key_part, longest_prefix, non_redundant_indexes,
+    build_index_def, check_key_lengths, check_key_part, column_ordinal, longest_prefix, non_redundant_indexes,
 };
 use node_sql_catalog::schema::multi_valued;
 use node_sql_parser::ast::{
@@ -410,9 +410,6 @@ impl Binder<'_> {
                     actions
                         .push(AlterAction::SetDefault { column, default: self.normalize_default(&altered)? });
                 }
-                AlterItem::SetVisibility { column, invisible } => {
-                    actions.push(AlterAction::SetColumnVisibility { column, invisible })
-                }
                 AlterItem::Action(action) => actions.push(resolve_dropped_constraint(&table, action)),
             }
         }
@@ -599,8 +596,7 @@ fn resolve_dropped_constraint(table: &TableDef, action: AlterAction) -> AlterAct
 }
 
 fn existing_column(table: &TableDef, name: &str) -> SqlResult<ColumnDef> {
-    let position = table.column(name).ok_or_else(|| SqlError::unknown_column(name, &table.name))?;
-    Ok(table.columns[position].clone())
+    Ok(table.columns[column_ordinal(table, name)?].clone())
 }
 
 fn add_column(table: &mut TableDef, column: ColumnDef) -> SqlResult<()> {

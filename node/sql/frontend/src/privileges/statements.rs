@@ -447,7 +447,6 @@ impl Binder<'_> {
             | AlterItem::Convert(_)
             | AlterItem::OrderBy(_)
             | AlterItem::SetDefault(..)
-            | AlterItem::SetVisibility { .. }
             | AlterItem::Action(_) => Ok(()),
         })
     }

@@ -167,11 +167,6 @@ pub enum AlterItem {
     Modify(String, Box<ColumnSpec>, ColumnPosition),
     /// ALTER COLUMN … SET DEFAULT.
     SetDefault(String, WrittenDefault),
-    /// ALTER COLUMN … SET VISIBLE or INVISIBLE.
-    SetVisibility {
-        column: String,
-        invisible: bool,
-    },
     AddForeignKey(ForeignKeySpec),
     Rename(QualifiedName),
     Options(TableOptions),

@@ -146,7 +146,10 @@ impl Parser<'_> {
         let column = self.parse_identifier()?;
         Ok(match self.expect_any_keyword(&["SET DEFAULT", "SET", "DROP DEFAULT"])? {
             "SET DEFAULT" => AlterItem::SetDefault(column, self.parse_written_default()?),
-            "SET" => AlterItem::SetVisibility { column, invisible: self.expect_one_of(VISIBILITY)? },
+            "SET" => AlterItem::Action(AlterAction::SetColumnVisibility {
+                column,
+                invisible: self.expect_one_of(VISIBILITY)?,
+            }),
             _ => AlterItem::Action(AlterAction::SetDefault { column, default: None }),
         })
     }

@@ -273,3 +273,14 @@ fn deleting_the_newest_row_does_not_wait_for_an_unrelated_deletion() {
     a.run("COMMIT; ALTER TABLE t FORCE; INSERT INTO t VALUES ()");
     assert_eq!(a.rows("SELECT id FROM t"), "20");
 }
+
+#[test]
+fn commit_under_a_read_lock_on_a_replica_ends_the_transaction() {
+    let server = server();
+    let mut client = server.client();
+    server.store.set_writable(false);
+    client.run("FLUSH TABLES WITH READ LOCK; BEGIN; SELECT * FROM t");
+    assert!(client.0.in_transaction());
+    client.run("COMMIT");
+    assert!(!client.0.in_transaction());
+}
