@@ -133,6 +133,9 @@ impl<'a> DmlExecutor<'a> {
             let ignores = std::mem::replace(&mut session.statement.ignore_errors, ignore);
             (std::mem::replace(&mut session.statement.strict_dml, self.is_strict(ignore)), ignores)
         };
+        // A trigger cannot change a table that the statement reads.
+        let _using =
+            self.engine.mark_tables_in_use(statement.used_tables().iter().map(|(table, _)| table.id));
         let changed = match statement {
             Statement::Insert(insert) => self.insert(insert),
             Statement::Update(update) => self.update(update),

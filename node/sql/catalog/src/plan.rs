@@ -282,6 +282,32 @@ pub fn is_diagnostic(show: &Show) -> bool {
 }
 
 impl Statement {
+    /// Returns the tables that a statement uses, and whether it writes each.
+    pub fn used_tables(&self) -> Vec<(Arc<TableDef>, bool)> {
+        let of = |query: &Query| {
+            let each = query.tables.iter().map(|used| (used.table.clone(), used.access.is_exclusive()));
+            each.collect::<Vec<_>>()
+        };
+        match self {
+            Self::Query(query) | Self::SelectInto(query, _) | Self::Do(query) => of(query),
+            Self::Insert(insert) => {
+                let mut all = vec![(insert.table.clone(), true)];
+                match &insert.source {
+                    InsertSource::Select(query) => all.extend(of(query)),
+                    InsertSource::Rows(rows) => {
+                        all.extend(rows.iter().filter_map(|row| row.expressions.as_ref()).flat_map(of));
+                    }
+                    InsertSource::File { .. } => {}
+                }
+                all.extend(insert.on_duplicate.iter().flat_map(|update| of(&update.values)));
+                all
+            }
+            Self::Update(update) => of(&update.select),
+            Self::Delete(delete) => of(&delete.select),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns whether the statement only reads the diagnostics area and therefore must not clear it.
     pub fn is_diagnostic(&self) -> bool {
         match self {

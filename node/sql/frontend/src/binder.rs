@@ -11,7 +11,7 @@ use node_sql_catalog::plan::{
 };
 use node_sql_catalog::schema::stored_program::LocalVariable;
 use node_sql_functions::OperandInfo;
-use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, QualifiedName};
+use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, QualifiedName, TableRefId};
 use node_sql_parser::identifiers::canonical_database;
 use node_sql_types::charset::replace_unrepresentable;
 use node_sql_types::coercibility::Coercibility;
@@ -47,6 +47,8 @@ pub(crate) struct BoundCte {
     pub(crate) dependencies: ColumnDependencies,
     /// The number of references to this CTE bound so far.
     pub(crate) reference_count: usize,
+    /// The tables that a statement uses if it refers to the CTE.
+    pub(crate) tables: Vec<TableReference>,
 }
 
 /// The mapping from an updatable view to its base tables.
@@ -89,8 +91,8 @@ pub(crate) struct Binder<'a> {
     pub(crate) volatility: Volatility,
     /// A bit set of the query scopes whose columns have been referenced since the set was last cleared.
     pub(crate) referenced_scopes: u64,
-    /// The LOCK TABLES entries that the statement has used. Each entry may be used only once.
-    locks_used: Vec<usize>,
+    /// The LOCK TABLES entries that the statement has used. Each serves one table reference, which may be bound repeatedly.
+    locks_used: Vec<(usize, TableRefId)>,
     next_alias: usize,
     /// The number of RAND(n) calls with a constant seed so far.
     pub(crate) random_calls: i64,
@@ -114,6 +116,14 @@ pub(crate) struct BindOutput {
     pub(crate) invalid_number: Option<String>,
     /// For EXPLAIN: the tables bound so far.
     pub(crate) explain_tables: Option<Vec<ExplainTable>>,
+}
+
+impl BindOutput {
+    pub(crate) fn add_table(&mut self, added: TableReference) {
+        if !self.tables.iter().any(|known| known.access == added.access && known.module() == added.module()) {
+            self.tables.push(added);
+        }
+    }
 }
 
 /// The context that a caller sets before it binds a part of the statement, and restores afterwards.
@@ -345,6 +355,7 @@ impl<'a> Binder<'a> {
         &mut self,
         name: &QualifiedName,
         alias: &str,
+        reference: TableRefId,
         write: bool,
     ) -> SqlResult<()> {
         let session = self.ctx.session;
@@ -361,17 +372,18 @@ impl<'a> Binder<'a> {
         }
         // Locking a view also locks its underlying tables.
         let behind_view = self.mode.view_depth > 0;
+        let is_taken =
+            |position| self.locks_used.iter().any(|(used, by)| *used == position && by.0 != reference.0);
         let free = |(position, it): &(usize, &LockedTable)| {
-            it.table == name
-                && (behind_view
-                    || it.alias.eq_ignore_ascii_case(alias) && !self.locks_used.contains(position))
+            it.table == name && (behind_view || it.alias.eq_ignore_ascii_case(alias) && !is_taken(*position))
         };
         let found = locked.iter().enumerate().filter(free).max_by_key(|(_, it)| behind_view && it.write);
         match found {
             None => Err(SqlError::not_locked(alias)),
             Some((_, it)) if write && !it.write => Err(SqlError::locked_for_reading(alias)),
+            Some(_) if behind_view => Ok(()),
             Some((position, _)) => {
-                self.locks_used.push(position);
+                self.locks_used.push((position, reference));
                 Ok(())
             }
         }
@@ -430,9 +442,7 @@ impl<'a> Binder<'a> {
         let access = if table.id == 0 { TableAccess::Snapshot } else { access };
         let table_use = TableReference { table: table.clone(), access };
         let module = table_use.module();
-        if !self.output.tables.iter().any(|t| t.access == access && t.module() == module) {
-            self.output.tables.push(table_use);
-        }
+        self.output.add_table(table_use);
         sql!("{} AS {}", quote_identifier(&module), alias)
     }
 

@@ -39,7 +39,7 @@ use assignment::convert_hex_literals;
 impl Binder<'_> {
     /// Binds INSERT or REPLACE.
     pub(crate) fn bind_insert(&mut self, insert: &InsertStatement) -> SqlResult<Statement> {
-        self.check_table_lock(&insert.table, &insert.table.name, true)?;
+        self.check_table_lock(&insert.table, &insert.table.name, Default::default(), true)?;
         let named = self.resolve_visible_table("INSERT", &insert.table)?;
         self.output.accesses.record_insert_target(&named, self.ctx.session);
         let view = named.view.is_some().then(|| named.clone());
@@ -236,7 +236,13 @@ impl Binder<'_> {
             return Ok(None);
         }
         let name = QualifiedName { database: Some(table.database.clone()), name: table.name.clone() };
-        let some = TableRef::Table { name, alias: None, partitions: partitions.to_vec(), hints: Vec::new() };
+        let some = TableRef::Table {
+            name,
+            alias: None,
+            partitions: partitions.to_vec(),
+            hints: Vec::new(),
+            id: Default::default(),
+        };
         let checks = self.plan_row_in_view_check(&some, table.id)?.into_iter().collect();
         Ok(Some(ViewOrPartitionChecks {
             view: TableName::from_table(table),

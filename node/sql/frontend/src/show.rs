@@ -16,7 +16,7 @@ impl Binder<'_> {
         let (mut sql, like) = match show.kind {
             ShowKind::Computed(show) => return self.finish_parser_built_plan(Statement::Show(show)),
             ShowKind::CreateTable(name, view) => {
-                self.check_table_lock(&name, &name.name, false)?;
+                self.check_table_lock(&name, &name.name, Default::default(), false)?;
                 let table = if view { self.resolve_view(&name)?.0 } else { self.resolve_table(&name)? };
                 let (database, table) = (table.database.clone(), table.name.clone());
                 return Ok(Statement::Show(Show::CreateTable { database, table, view }));
@@ -93,7 +93,7 @@ impl Binder<'_> {
             let done = ("status", "OK".to_owned());
             let note = |text: &str| ("note", text.to_owned());
             analyzed.extend(found.iter().filter(|_| operation == "analyze").map(|found| found.id));
-            let locked = self.check_table_lock(table, &table.name, false).map(|()| found);
+            let locked = self.check_table_lock(table, &table.name, Default::default(), false).map(|()| found);
             let messages = match (locked, operation) {
                 (Err(error), _) => failed(error.message),
                 (Ok(None), _) => failed(format!("Table '{name}' doesn't exist")),

@@ -534,6 +534,16 @@ pub struct IndexHint {
     pub indexes: Vec<String>,
 }
 
+/// Tells the table references of a statement apart, also in copies of its tree. Comparisons of trees ignore it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TableRefId(pub usize);
+
+impl PartialEq for TableRefId {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 /// An element of a FROM clause.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TableRef {
@@ -543,6 +553,7 @@ pub enum TableRef {
         alias: Option<String>,
         partitions: Vec<String>,
         hints: Vec<IndexHint>,
+        id: TableRefId,
     },
     Derived {
         query: Box<Query>,
@@ -567,7 +578,13 @@ pub enum TableRef {
 impl TableRef {
     /// Creates a table reference without alias, partitions or hints.
     pub fn from_name(name: QualifiedName) -> Self {
-        Self::Table { name, alias: None, partitions: Vec::new(), hints: Vec::new() }
+        Self::Table {
+            name,
+            alias: None,
+            partitions: Vec::new(),
+            hints: Vec::new(),
+            id: TableRefId::default(),
+        }
     }
 }
 

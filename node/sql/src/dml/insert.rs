@@ -27,7 +27,6 @@ impl DmlExecutor<'_> {
     /// Executes an INSERT or REPLACE.
     pub(crate) fn insert(&self, insert: &Insert) -> SqlResult<DmlResult> {
         self.lock_table_definition(&insert.table)?;
-        let _using = self.engine.mark_tables_in_use(std::iter::once(insert.table.id));
         let mut state = InsertState::default();
         match &insert.source {
             InsertSource::Rows(rows) => {

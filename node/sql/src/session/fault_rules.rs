@@ -13,7 +13,6 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::like::like_matches;
 
 use super::Session;
-use super::locks::statement_tables;
 use super::plan_cache::CachedPlan;
 use crate::fault_rule_store::FaultRuleStore;
 
@@ -65,7 +64,8 @@ fn classify(statement: &Statement) -> Option<(FaultEvent, &'static str, Vec<Tabl
         Statement::Delete(_) => (FaultEvent::Write, "DELETE"),
         _ => (FaultEvent::Read, "SELECT"),
     };
-    let mut tables: Vec<TableName> = statement_tables(statement)
+    let mut tables: Vec<TableName> = statement
+        .used_tables()
         .into_iter()
         .filter(|(table, is_written)| {
             table.id != 0 && table.temporary.is_none() && (*is_written || event == FaultEvent::Read)

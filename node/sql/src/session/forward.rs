@@ -16,7 +16,6 @@ use node_sql_catalog::storage::row_store::{ReadFreshness, StoreError, TxnOptions
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 
-use super::locks::statement_tables;
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;
 use super::transactions::Characteristics;
@@ -139,7 +138,7 @@ impl Session {
                 self.transaction.is_forwarded
             }
             _ => {
-                let tables = statement_tables(statement);
+                let tables = statement.used_tables();
                 if !tables.iter().any(|(table, _)| is_local_id(table.id)) {
                     return Ok(false);
                 }

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{
-    AlterAction, Ddl, InsertSource, LockStatement, LockedTable, Query, Statement, TableName,
-};
+use node_sql_catalog::plan::{AlterAction, Ddl, LockStatement, LockedTable, Statement, TableName};
 use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
@@ -294,8 +292,7 @@ impl Session {
             let read = with_translate_context(&self.context, view, |ctx| {
                 node_sql_frontend::translate(&all, &TranslateContext { nested: true, ..*ctx })
             })?;
-            dependencies
-                .extend(statement_tables(&read.statement).into_iter().map(|(table, _)| (table, write)));
+            dependencies.extend(read.statement.used_tables().into_iter().map(|(table, _)| (table, write)));
         }
         if write {
             for program in view.triggers(table)?.iter() {
@@ -308,7 +305,7 @@ impl Session {
                         )
                     });
                     // Ignore translation errors; they are reported when the trigger runs.
-                    dependencies.extend(translated.iter().flat_map(|it| statement_tables(&it.statement)));
+                    dependencies.extend(translated.iter().flat_map(|it| it.statement.used_tables()));
                 }
             }
             for key in &table.foreign_keys {
@@ -506,38 +503,11 @@ impl Session {
     pub(super) fn check_writes_allowed(&self, statement: &Statement) -> SqlResult<()> {
         let read_only = self.is_read_only();
         let written = |(table, write): &(Arc<TableDef>, bool)| *write && table.temporary.is_none();
-        if !read_only && self.explicit_locks.changes.is_none()
-            || !statement_tables(statement).iter().any(written)
+        if !read_only && self.explicit_locks.changes.is_none() || !statement.used_tables().iter().any(written)
         {
             return Ok(());
         }
         Err(if read_only { SqlError::read_only_transaction() } else { SqlError::conflicting_read_lock() })
-    }
-}
-
-/// Returns the tables that a statement uses, and whether it writes each.
-pub(super) fn statement_tables(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
-    let of = |query: &Query| {
-        let each = query.tables.iter().map(|used| (used.table.clone(), used.access.is_exclusive()));
-        each.collect::<Vec<_>>()
-    };
-    match statement {
-        Statement::Query(query) | Statement::SelectInto(query, _) | Statement::Do(query) => of(query),
-        Statement::Insert(insert) => {
-            let mut all = vec![(insert.table.clone(), true)];
-            match &insert.source {
-                InsertSource::Select(query) => all.extend(of(query)),
-                InsertSource::Rows(rows) => {
-                    all.extend(rows.iter().filter_map(|row| row.expressions.as_ref()).flat_map(of));
-                }
-                InsertSource::File { .. } => {}
-            }
-            all.extend(insert.on_duplicate.iter().flat_map(|update| of(&update.values)));
-            all
-        }
-        Statement::Update(update) => of(&update.select),
-        Statement::Delete(delete) => of(&delete.select),
-        _ => Vec::new(),
     }
 }
 

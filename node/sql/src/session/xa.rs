@@ -72,7 +72,7 @@ impl Session {
             // In multi-master mode, another instance could modify the rows of a prepared XA transaction.
             return Err(SqlError::unsupported("XA transactions in a multi-master cluster"));
         }
-        if self.in_transaction() {
+        if self.in_transaction() || self.context.session.lock().locked_tables.is_some() {
             return Err(SqlError::new(1400, "XAER_OUTSIDE: Some work is done outside global transaction"));
         }
         let taken = || SqlError::new(1440, "XAER_DUPID: The XID already exists");

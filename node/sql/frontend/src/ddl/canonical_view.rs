@@ -583,7 +583,7 @@ impl ViewPrinter<'_, '_> {
 
     fn print_table_ref(&mut self, table: &TableRef) -> Option<String> {
         Some(match table {
-            TableRef::Table { name, alias, partitions, hints } if partitions.is_empty() => {
+            TableRef::Table { name, alias, partitions, hints, .. } if partitions.is_empty() => {
                 let default = self.binder.ctx.session.database.as_ref();
                 let default = default.filter(|_| self.binder.find_cte(name).is_none());
                 let database = database_prefix(name.database.as_ref().or(default));

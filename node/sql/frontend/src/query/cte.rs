@@ -30,6 +30,7 @@ impl Binder<'_> {
             let scopes = self.scopes.clone();
             let recursive = with.recursive && self.reads_table(&cte.query.body, &cte.name);
             let (uses, calls) = (self.assignments.uses, self.volatility.builtin_calls);
+            let outer_tables = std::mem::take(&mut self.output.tables);
             let selected = match recursive {
                 true => self.bind_nested_query(false, |binder| binder.bind_recursive_cte(cte, &alias))?,
                 false if with.recursive && self.subquery_reads_table(&cte.query.body, &cte.name) => {
@@ -37,6 +38,7 @@ impl Binder<'_> {
                 }
                 false => self.bind_derived_query(&cte.query, SelectOptions::default())?,
             };
+            let tables = std::mem::replace(&mut self.output.tables, outer_tables);
             self.scopes = scopes;
             let columns = apply_column_names(selected.columns, &cte.columns)?;
             let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
@@ -51,7 +53,14 @@ impl Binder<'_> {
             parts.push(sql!("{}({}{}) AS {}({})", &alias, names, level, materialized, selected.sql));
             self.ctes.retain(|n| n.sql != alias);
             let (name, depends) = (cte.name.clone(), selected.column_dependencies);
-            self.ctes.push(BoundCte { name, sql: alias, columns, dependencies: depends, reference_count: 0 });
+            self.ctes.push(BoundCte {
+                name,
+                sql: alias,
+                columns,
+                dependencies: depends,
+                tables,
+                reference_count: 0,
+            });
         }
         let word = if with.recursive { "WITH RECURSIVE" } else { "WITH" };
         Ok(sql!("{} {} ", word, Sql::join(parts, ", ")))
@@ -114,6 +123,7 @@ impl Binder<'_> {
             sql,
             columns: columns.clone(),
             dependencies: depends,
+            tables: Vec::new(),
             reference_count: 0,
         });
         let mut parts = vec![self.with_initial_recursion_level(first.sql, &columns)];

@@ -9,7 +9,7 @@ use node_sql_catalog::plan::{ExplainTable, TableAccess};
 use node_sql_functions::JsonTableSpec;
 use node_sql_parser::ast::{
     BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, LockWaitPolicy, LockingClause,
-    QualifiedName, Query, QueryBody, Select, SelectListItem, Statement, TableRef,
+    QualifiedName, Query, QueryBody, Select, SelectListItem, Statement, TableRef, TableRefId,
 };
 use node_sql_parser::{parse_expression_text, parse_view};
 use node_sql_types::collation::Collation;
@@ -57,8 +57,8 @@ impl Binder<'_> {
     /// Returns the SQL of a FROM clause, and adds its tables to the innermost scope.
     pub(crate) fn bind_from(&mut self, from: &TableRef, locking: &[LockingClause]) -> SqlResult<Sql> {
         match from {
-            TableRef::Table { name, alias, partitions, hints } => {
-                let sql = self.bind_table_reference(name, alias.as_deref(), partitions, locking)?;
+            TableRef::Table { name, alias, partitions, hints, id } => {
+                let sql = self.bind_table_reference(name, *id, alias.as_deref(), partitions, locking)?;
                 self.check_index_hints(hints)?;
                 Ok(sql)
             }
@@ -191,6 +191,7 @@ impl Binder<'_> {
     fn bind_table_reference(
         &mut self,
         name: &QualifiedName,
+        id: TableRefId,
         alias: Option<&str>,
         partitions: &[String],
         locking: &[LockingClause],
@@ -200,6 +201,7 @@ impl Binder<'_> {
         if let Some(position) = self.find_cte(name) {
             let named = &mut self.ctes[position];
             named.reference_count += 1;
+            named.tables.iter().for_each(|table| self.output.add_table(table.clone()));
             let sql = named.sql.clone();
             let (table, depends) =
                 (ScopeTable::derived(visible_name, &sql_name, &named.columns), named.dependencies.clone());
@@ -228,7 +230,7 @@ impl Binder<'_> {
             },
             None => self.mode.access,
         };
-        self.check_table_lock(name, visible_name, access.is_exclusive())?;
+        self.check_table_lock(name, visible_name, id, access.is_exclusive())?;
         let table = self.resolve_visible_table(command, name)?;
         self.output.accesses.record_table(&table, usage, self.ctx.session);
         if !partitions.is_empty() && table.partitioning.is_none() {

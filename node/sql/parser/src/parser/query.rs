@@ -7,7 +7,8 @@ use node_sql_types::error::{SqlError, SqlResult};
 use super::{MAX_JOIN_TABLES, MAX_SET_OPERANDS, Parser};
 use crate::ast::{
     CollationSpec, Cte, Expr, IndexHint, IntoTarget, JoinCondition, JoinKind, Limit, LockWaitPolicy,
-    LockingClause, OrderItem, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
+    LockingClause, OrderItem, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, TableRefId,
+    WithClause,
 };
 use crate::lexer::TokenKind;
 
@@ -411,6 +412,7 @@ impl Parser<'_> {
         }
         let (name, partitions) = (self.parse_qualified_name()?, self.parse_partition_selection()?);
         Ok(TableRef::Table {
+            id: TableRefId(self.position().0),
             name,
             partitions,
             alias: self.parse_table_alias()?,
