@@ -2,6 +2,7 @@
 //! computes the key ranges to read (once per execution). Independent of SQLite's API.
 
 mod hash_join;
+mod hinted_ranges;
 mod index_order;
 mod key_ranges;
 mod keyset;
@@ -14,6 +15,7 @@ use node_sql_catalog::schema::statistics::TableStatistics;
 use node_sql_catalog::storage::key_parts::is_decodable;
 
 pub(crate) use self::hash_join::HashJoinKey;
+pub(crate) use self::hinted_ranges::{HintedRanges, hinted_ranges};
 use self::index_order::{ScanDirection, direction_for_order};
 pub(crate) use self::key_ranges::{
     KeyOrRange, ScanConstraintValue, keys_and_ranges_to_read, push_equality_key,
@@ -92,6 +94,10 @@ pub(crate) struct AccessPath {
     pub(crate) loose: Option<LooseScan>,
     /// The position of the keyset hint among the scan's arguments.
     pub(crate) keyset_argument: Option<u8>,
+    /// Whether the first argument is a range hint. The path is then a full scan.
+    pub(crate) has_range_hint: bool,
+    /// Whether SQLite relies on the order of the rows.
+    pub(crate) is_ordered: bool,
     /// Whether SQLite sorts the rows that the scan returns.
     pub(crate) needs_sort: bool,
     /// The index that the scan reads instead, unless its own ranges are nearly empty.
@@ -538,9 +544,12 @@ impl ScanPlanner<'_> {
             loose: candidate.loose,
             keyset_argument: self.has_keyset_hint().then_some(arguments.len() as u8),
             needs_sort: !candidate.ordered && !order.is_empty(),
+            is_ordered: candidate.ordered && !order.is_empty(),
             ..AccessPath::default()
         };
-        let hint = self.row_key_constraint(ConstraintOp::Ne);
+        let other_hint = self.row_key_constraint(ConstraintOp::Ne);
+        let hint = other_hint.or_else(|| self.row_key_constraint(ConstraintOp::Gt));
+        path.has_range_hint = hint != other_hint && path.is_full_scan() && path.reversed_parts == 0;
         arguments.extend(hint);
         let ordered = candidate.ordered;
         let match_marker = self.row_key_constraint(ConstraintOp::IsNot);
@@ -578,18 +587,20 @@ impl ScanPlanner<'_> {
             path.equal,
             if candidate.has_range() || path.loose.is_some() || ordered && path.keyset_argument.is_some() {
                 " range"
+            } else if path.has_range_hint {
+                " hinted"
             } else {
                 ""
             },
             if path.list_mask != 0 { " in" } else { "" },
-            if ordered && !order.is_empty() { " ordered" } else { "" },
+            if path.is_ordered { " ordered" } else { "" },
             if path.limit { " limit" } else { "" },
             if single { " single" } else { "" },
             rows,
         );
         AccessPlan {
             single,
-            ordered: ordered && !order.is_empty(),
+            ordered: path.is_ordered,
             cost: candidate.cost,
             rows: candidate.rows,
             path,

@@ -160,6 +160,15 @@ impl TableScan {
         if let Some(ordering) = path.ordering_index {
             return self.start_with_index_dive(ordering);
         }
+        // A scan that a join repeats is left to the hash join.
+        if path.has_range_hint && self.read == 0 {
+            if let Some(found) = self.choose_hinted_ranges(conditions)? {
+                return self.start_in_ranges(found);
+            }
+            if self.locking.is_dml_target && self.module.slot.lock().search.requires_index {
+                return Err(SqlError::safe_update());
+            }
+        }
         self.fetch_batch()?;
         while self.skipped_rows > 0 && !self.at_end() {
             self.skipped_rows -= 1;

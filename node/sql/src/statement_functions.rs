@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::scan_hints::KeysetComparison;
+use node_sql_catalog::plan::scan_hints::pack_hint;
 use node_sql_functions::{Args, FunctionResult, ScalarFn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -41,9 +41,9 @@ fn match_rows(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     Ok(Value::Text(rows))
 }
 
-fn keyset_hint(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+fn scan_hint(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let fields: Vec<Value> = args.iter().map(|arg| arg.to_value()).collect();
-    Ok(Value::Bytes(KeysetComparison::pack(&fields)))
+    Ok(Value::Bytes(pack_hint(&fields)))
 }
 
 fn no_statement_error() -> SqlError {
@@ -61,7 +61,7 @@ fn call_stored_function(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 pub(crate) const FUNCTIONS: &[(&str, ScalarFn, bool)] = &[
     ("call_function", call_stored_function, false),
     ("call_deterministic_function", call_stored_function, true),
-    ("keyset_hint", keyset_hint, true),
+    ("scan_hint", scan_hint, true),
     ("match_rank", match_rank, true),
     ("match_rows", match_rows, true),
 ];

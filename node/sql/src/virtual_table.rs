@@ -40,6 +40,8 @@ pub(crate) struct DmlSearch {
     /// The IDs of the target tables, in which the search locks more rows than match its condition.
     pub(crate) tables: Vec<u32>,
     pub(crate) is_update: bool,
+    /// `sql_safe_updates` forbids a full scan of a target table.
+    pub(crate) requires_index: bool,
     /// The position of the index that the latest scan of a target table reads.
     pub(crate) index: u8,
 }

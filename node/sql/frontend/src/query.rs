@@ -5,6 +5,7 @@ pub(crate) mod from;
 pub(crate) mod grouping;
 pub(crate) mod join_order;
 pub(crate) mod or_factoring;
+mod range_hints;
 pub(crate) mod scan_hints;
 pub(crate) mod select;
 mod semijoin;

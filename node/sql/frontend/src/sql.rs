@@ -149,6 +149,13 @@ impl Sql {
     pub(crate) fn has_collate(&self) -> bool {
         self.0.has_collate
     }
+    pub(crate) fn may_call_function(&self) -> bool {
+        self.0.parts.iter().any(|part| match part {
+            SqlPart::Text(text) => text.contains('('),
+            SqlPart::Sql(inner) | SqlPart::Volatile(_, inner) => inner.may_call_function(),
+            SqlPart::Collate(_) | SqlPart::Bind(_) => false,
+        })
+    }
     pub(crate) fn is_empty(&self) -> bool {
         self.0.parts.is_empty()
     }

@@ -69,6 +69,7 @@ impl DmlExecutor<'_> {
         let swap = |search: &mut DmlSearch| std::mem::swap(&mut self.engine.slot.lock().search, search);
         let several = targets.len() > 1 || select.tables.len() > 1;
         let mut is_buffering = several;
+        search.requires_index = !select.require_index_tables.is_empty();
         search.tables = targets.iter().map(|target| target.table.id).collect();
         swap(&mut search);
         // As in MySQL, one table is changed after the other, which matters for foreign keys between them.

@@ -400,7 +400,10 @@ impl Session {
             return Ok(());
         }
         let plan = self.engine.query_plan(select)?;
-        let is_full_scan = |detail: &str| detail.contains(" equal=0") && !detail.contains(" range");
+        // A scan with a range hint makes this check when it starts.
+        let is_full_scan = |detail: &str| {
+            detail.contains(" equal=0") && !detail.contains(" range") && !detail.contains(" hinted")
+        };
         let of = |alias: &String| format!("SCAN {alias} ");
         let is_fully_scanned =
             |alias| plan.iter().any(|(.., detail)| detail.starts_with(&of(alias)) && is_full_scan(detail));

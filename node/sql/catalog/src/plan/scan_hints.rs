@@ -1,7 +1,7 @@
 //! Facts about a query that SQLite does not pass to a table scan.
 //!
-//! A hint travels as the always-true condition `_k <> hint` on the hidden row key. A scan may ignore it, because the
-//! query keeps all of its own conditions.
+//! A hint travels as an always-true condition on the hidden row key: `_k > hint` for a [`RangeHint`], and `_k <> hint`
+//! for the others. A scan may ignore it, because the query keeps all of its own conditions.
 
 use node_sql_types::types::Value;
 use serde::{Deserialize, Serialize};
@@ -33,14 +33,19 @@ pub struct KeysetComparison {
 /// The catalog's table ID, with which no row key starts.
 const PACKED_PREFIX: [u8; 4] = [0; 4];
 
-impl KeysetComparison {
-    /// Packs the arguments of the SQL function `keyset_hint`, which are the four fields of each comparison.
-    pub fn pack(fields: &[Value]) -> Vec<u8> {
-        let mut packed = PACKED_PREFIX.to_vec();
-        push_values(fields, &mut packed);
-        packed
-    }
+/// Packs the arguments of the SQL function `scan_hint`.
+pub fn pack_hint(fields: &[Value]) -> Vec<u8> {
+    let mut packed = PACKED_PREFIX.to_vec();
+    push_values(fields, &mut packed);
+    packed
+}
 
+fn unpack_hint(packed: &[u8]) -> Option<Vec<Value>> {
+    read_values(packed.strip_prefix(&PACKED_PREFIX)?)
+}
+
+impl KeysetComparison {
+    /// Reads the four fields of each comparison.
     pub fn unpack(packed: &[u8]) -> Option<Vec<Self>> {
         let comparison = |fields: &[Value]| {
             let [Value::Int(branch), Value::Int(column), Value::Text(operator), value] = fields else {
@@ -53,10 +58,55 @@ impl KeysetComparison {
                 value: value.clone(),
             })
         };
-        read_values(packed.strip_prefix(&PACKED_PREFIX)?)?.chunks(4).map(comparison).collect()
+        unpack_hint(packed)?.chunks(4).map(comparison).collect()
     }
 
     pub fn is_strict(&self) -> bool {
         !self.operator.contains('=')
+    }
+}
+
+/// A condition on the columns of one table. Each `value` is a position in [`RangeHint::values`].
+#[derive(Serialize, Deserialize)]
+pub enum RangeCondition {
+    And(Vec<Self>),
+    Or(Vec<Self>),
+    /// Holds for all rows if the value is 1, and for none otherwise.
+    Constant {
+        value: usize,
+    },
+    IsNull {
+        column: usize,
+    },
+    IsNotNull {
+        column: usize,
+    },
+    Equal {
+        column: usize,
+        value: usize,
+    },
+    Less {
+        column: usize,
+        value: usize,
+        or_equal: bool,
+    },
+    Greater {
+        column: usize,
+        value: usize,
+        or_equal: bool,
+    },
+}
+
+/// A condition that WHERE implies, from which a locking scan computes index ranges when it starts.
+pub struct RangeHint {
+    pub condition: RangeCondition,
+    pub values: Vec<Value>,
+}
+
+impl RangeHint {
+    /// Reads the values, which are followed by the condition as JSON.
+    pub fn unpack(packed: &[u8]) -> Option<Self> {
+        let mut values = unpack_hint(packed)?;
+        Some(Self { condition: serde_json::from_str(&values.pop()?.text()).ok()?, values })
     }
 }

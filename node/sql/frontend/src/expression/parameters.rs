@@ -171,7 +171,7 @@ impl Binder<'_> {
         innermost_type_sources(expr).map(number).collect()
     }
 
-    pub(super) fn parameter_binding(&self, number: usize) -> ParameterBinding {
+    pub(crate) fn parameter_binding(&self, number: usize) -> ParameterBinding {
         self.ctx.parameters.get(number).copied().unwrap_or_default()
     }
 

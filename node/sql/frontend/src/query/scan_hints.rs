@@ -169,7 +169,7 @@ impl Binder<'_> {
                 fields.push(sql!("{},{},'{}',{}", number, position, operator, value));
             }
         }
-        Ok(Some(sql!("keyset_hint({})", Sql::join(fields, ","))))
+        Ok(Some(sql!("scan_hint({})", Sql::join(fields, ","))))
     }
 
     /// Returns an OR of ANDs of comparisons that the condition implies. An empty branch is always true.

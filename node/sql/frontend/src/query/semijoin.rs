@@ -1,8 +1,9 @@
-//! Lets a selective EXISTS subquery drive its outer query.
+//! Chooses whether a subquery in EXISTS or IN drives its outer query.
 //!
 //! SQLite runs `EXISTS (SELECT … WHERE inner = outer AND rest)` for each outer row. It runs the equivalent
 //! `outer IN (SELECT inner … WHERE rest)` once, and looks the outer rows up. The statistics decide which reads fewer rows.
 
+use node_sql_catalog::catalog::TableDef;
 use node_sql_parser::ast::{
     BinaryOp, Expr, ExprKind, JoinKind, Query, QueryBody, Select, SelectListItem, TableRef,
 };
@@ -12,7 +13,7 @@ use node_sql_types::types::ColumnType;
 use super::or_factoring::combine_all;
 use super::scan_hints::is_literal_or_parameter;
 use crate::binder::Binder;
-use crate::scope::{ColumnRef, Scope};
+use crate::scope::{ColumnRef, Scope, ScopeTable};
 use crate::sql::Sql;
 
 /// An outer query with fewer rows gains nothing from the rewrite.
@@ -21,6 +22,8 @@ const OUTER_ROWS_MIN: f64 = 50.0;
 const PAGE_ROWS: f64 = 20.0;
 /// The assumed fraction of rows on one side of a bound.
 const BOUND_SELECTIVITY: f64 = 0.25;
+/// The cost of an index lookup, in scanned rows.
+const LOOKUP_COST: f64 = 5.0;
 
 /// An EXISTS subquery without its correlation.
 struct Decorrelated<'e> {
@@ -64,25 +67,126 @@ fn is_inner_join(from: &TableRef) -> bool {
     }
 }
 
+fn stored_table(source: &ScopeTable) -> Option<&TableDef> {
+    source.table.as_deref().filter(|table| table.id != 0 && table.view.is_none())
+}
+
+fn is_same_key_type(one: &ColumnType, other: &ColumnType) -> bool {
+    one == other || matches!((one, other), (ColumnType::Int { .. }, ColumnType::Int { .. }))
+}
+
 impl Binder<'_> {
     /// Binds the WHERE clause of the current query.
     pub(crate) fn bind_where_condition(&mut self, filter: &Expr, has_limit: bool) -> SqlResult<Sql> {
+        let bound = self.bind_semijoins(filter, has_limit)?;
+        self.add_range_hints(filter, bound)
+    }
+
+    fn bind_semijoins(&mut self, filter: &Expr, has_limit: bool) -> SqlResult<Sql> {
         // Errors and required privileges are those of the condition as it is written.
         let side_effects = (self.volatility.calls, self.assignments.uses);
         let written = self.bind_filter(filter)?;
         if side_effects != (self.volatility.calls, self.assignments.uses) {
             return Ok(written);
         }
-        let mut conditions = filter.split_operands(BinaryOp::And);
-        for at in 0..conditions.len() {
-            let ExprKind::Exists(query) = &conditions[at].kind else { continue };
-            let Some(kind) = self.rewrite_as_in(query, &conditions, has_limit)? else { continue };
-            let rewritten = Expr { kind, ..*conditions[at] };
-            conditions[at] = &rewritten;
-            return combine_all(BinaryOp::And, conditions.into_iter().cloned())
-                .map_or(Ok(written), |filter| self.bind_filter(&filter));
+        let conditions = filter.split_operands(BinaryOp::And);
+        let (mut rewritten, mut has_driver) = (Vec::new(), false);
+        for (at, condition) in conditions.iter().enumerate() {
+            let kind = match &condition.kind {
+                ExprKind::Exists(query) if !has_driver => {
+                    self.rewrite_as_in(query, &conditions, has_limit)?.inspect(|_| has_driver = true)
+                }
+                ExprKind::InQuery(outer, query, not) => {
+                    self.rewrite_as_exists(outer, query, *not, &conditions)?
+                }
+                _ => None,
+            };
+            rewritten.extend(kind.map(|kind| (at, kind)));
         }
-        Ok(written)
+        if rewritten.is_empty() {
+            return Ok(written);
+        }
+        let mut conditions: Vec<Expr> = conditions.into_iter().cloned().collect();
+        rewritten.into_iter().for_each(|(at, kind)| conditions[at].kind = kind);
+        combine_all(BinaryOp::And, conditions.into_iter())
+            .map_or(Ok(written), |filter| self.bind_filter(&filter))
+    }
+
+    /// Turns `outer [NOT] IN (query)` into a lookup for each outer row, if an index finds fewer of those than the query has rows.
+    fn rewrite_as_exists(
+        &mut self,
+        outer: &Expr,
+        query: &Query,
+        not: bool,
+        outer_conditions: &[&Expr],
+    ) -> SqlResult<Option<ExprKind>> {
+        let select = plain_select(query).filter(|select| {
+            query.limit.is_none() && !select.exprs().any(|it| it.contains(|part| part.subquery().is_some()))
+        });
+        let (Some(select @ Select { from: Some(from), .. }), Some((table, column))) =
+            (select, self.find_column_ref(outer))
+        else {
+            return Ok(None);
+        };
+        let Some(rows) =
+            self.rows_in_best_index(outer_conditions).filter(|_| !not || self.is_never_null((table, column)))
+        else {
+            return Ok(None);
+        };
+        let table = &self.scope().tables[table];
+        let (alias, name, ty) =
+            (table.alias.clone(), table.columns[column].name.clone(), table.columns[column].ty.clone());
+        self.scopes.push(Scope::new());
+        self.bind_from(from, &[])?;
+        let hides_outer = self.scope().tables.iter().any(|table| table.alias.eq_ignore_ascii_case(&alias));
+        let inner = self.lookup_column(select, &ty, rows, not).filter(|_| !hides_outer);
+        self.scopes.pop();
+        let expr = |kind| Expr { kind, ..*outer };
+        let qualified = expr(ExprKind::Column { qualifier: vec![alias], name });
+        // Tables of two databases can have the same name.
+        let Some(inner) = inner.filter(|_| self.find_column_ref(&qualified) == self.find_column_ref(outer))
+        else {
+            return Ok(None);
+        };
+        let equality = expr(ExprKind::Binary(BinaryOp::Equal, inner.clone().into(), qualified.into()));
+        let filter = combine_all(BinaryOp::And, [equality].into_iter().chain(select.filter.clone()));
+        let exists = ExprKind::Exists(
+            Query::from_body(QueryBody::Select(Select { filter, ..select.clone() }.into())).into(),
+        );
+        Ok(Some(if not { ExprKind::Not(expr(exists).into()) } else { exists }))
+    }
+
+    /// Returns the column that a subquery selects, if `lookups` searches for values of type `ty` are cheaper than running it.
+    fn lookup_column<'e>(
+        &self,
+        select: &'e Select,
+        ty: &ColumnType,
+        lookups: f64,
+        not: bool,
+    ) -> Option<&'e Expr> {
+        let [SelectListItem::Expr(item, _)] = &select.items[..] else { return None };
+        let (source, column) = self
+            .find_column_ref(item)
+            .filter(|column| self.leads_index(*column) && (!not || self.is_never_null(*column)))?;
+        let table = self.scope().tables[source].table.as_ref()?;
+        let conditions: Vec<_> =
+            select.filter.iter().flat_map(|it| it.split_operands(BinaryOp::And)).collect();
+        let rows = self
+            .rows_in_best_index(&conditions)
+            .unwrap_or_else(|| self.ctx.catalog.planner_statistics(table).rows_for_planning());
+        (is_same_key_type(ty, &table.columns[column].ty) && lookups * LOOKUP_COST < rows).then_some(item)
+    }
+
+    fn is_never_null(&self, (source, column): ColumnRef) -> bool {
+        let source = &self.scope().tables[source];
+        !source.is_optional && stored_table(source).is_some_and(|table| !table.columns[column].nullable)
+    }
+
+    /// Returns whether a column is the first part of a visible index of a stored table.
+    pub(super) fn leads_index(&self, (source, column): ColumnRef) -> bool {
+        let mut indexes =
+            stored_table(&self.scope().tables[source]).into_iter().flat_map(|table| &table.indexes);
+        indexes.any(|index| index.is_ordered() && !index.invisible && index.columns[0] == column)
     }
 
     fn rewrite_as_in(
@@ -138,14 +242,10 @@ impl Binder<'_> {
         conditions: &[&Expr],
         has_limit: bool,
     ) -> Option<bool> {
-        let (source, column) = self.find_column_ref(subquery.outer)?;
-        let table =
-            self.scope().tables[source].table.as_ref().filter(|it| it.id != 0 && it.view.is_none())?;
-        table.indexes.iter().find(|index| index.is_ordered() && index.columns[0] == column)?;
-        let is_same_type = match (&table.columns[column].ty, &subquery.ty) {
-            (ColumnType::Int { .. }, ColumnType::Int { .. }) => true,
-            (outer, inner) => outer == inner,
-        };
+        let (source, column) =
+            self.find_column_ref(subquery.outer).filter(|column| self.leads_index(*column))?;
+        let table = stored_table(&self.scope().tables[source])?;
+        let is_same_type = is_same_key_type(&table.columns[column].ty, &subquery.ty);
         let table_rows = self.ctx.catalog.planner_statistics(table).rows() as f64;
         let rows_for_page = has_limit.then_some(PAGE_ROWS * table_rows / subquery.rows);
         let mut outer_rows = self.rows_in_best_index(conditions).into_iter().chain(rows_for_page);
@@ -157,7 +257,7 @@ impl Binder<'_> {
         let restrictions: Vec<_> = conditions.iter().filter_map(|it| self.restriction(it)).collect();
         let mut estimates = Vec::new();
         for (source, table) in self.scope().tables.iter().enumerate() {
-            let Some(table) = table.table.as_ref().filter(|it| it.id != 0 && it.view.is_none()) else {
+            let Some(table) = stored_table(table) else {
                 continue;
             };
             let statistics = self.ctx.catalog.planner_statistics(table);
@@ -187,7 +287,7 @@ impl Binder<'_> {
     }
 
     /// Returns the column that a condition compares with constants, and their number unless they bound a range.
-    fn restriction(&self, condition: &Expr) -> Option<(ColumnRef, Option<usize>)> {
+    pub(super) fn restriction(&self, condition: &Expr) -> Option<(ColumnRef, Option<usize>)> {
         use BinaryOp::{Equal, Greater, GreaterEqual, Less, LessEqual};
         let is_constant = |value: &Expr| !value.contains(|part| self.find_column_ref(part).is_some());
         let (column, values) = match &condition.kind {

@@ -102,6 +102,9 @@ fn selective_conditions_do_not_lock_the_whole_table() {
     for (statement, value) in [
         ("UPDATE t SET n = 1 WHERE id = ?", "150e0"),
         ("UPDATE t SET n = 1 WHERE price = ?", "150e0"),
+        ("UPDATE t SET n = 1 WHERE id = 150 OR ? IS NULL", "1"),
+        ("UPDATE t SET n = 1 WHERE (? = 'all' OR s = '150') AND (NULL IS NULL OR id = NULL)", "'one'"),
+        ("DELETE FROM t WHERE NOT id <> ?", "150"),
         ("UPDATE t SET n = 1 WHERE 150 IS NULL OR id = ?", "150"),
         ("UPDATE t LEFT JOIN t AS u ON u.id = t.id SET t.n = 1 WHERE u.s = ?", "'150'"),
         ("SELECT * FROM t WHERE s LIKE ? ESCAPE '!' FOR UPDATE", "'150%'"),
@@ -118,4 +121,53 @@ fn selective_conditions_do_not_lock_the_whole_table() {
         );
         a.run("ROLLBACK");
     }
+}
+
+#[test]
+fn negated_conditions_lock_only_their_index_ranges() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE t (id INT PRIMARY KEY, flag BOOL, day DATE, n INT, KEY (flag), KEY (day))");
+    let rows: Vec<String> =
+        (1..=200).map(|id| format!("({id}, id < 3, IF(flag, 20200109 - id, NULL), 0)")).collect();
+    a.run(&format!("INSERT INTO t VALUES {}; ANALYZE TABLE t; CREATE TABLE archive LIKE t", rows.join(", ")));
+    for condition in [
+        "flag",
+        "flag <> 0",
+        "flag NOT IN (0, 5)",
+        "day IS NOT NULL",
+        "NOT day > '2021-01-01'",
+        "id NOT BETWEEN 3 AND 300",
+    ] {
+        for statement in [
+            "SELECT * FROM t WHERE @ ORDER BY id FOR UPDATE",
+            "UPDATE t SET n = 1 WHERE @",
+            "INSERT INTO archive SELECT * FROM t WHERE @",
+        ] {
+            let sql = statement.replace('@', condition);
+            a.run(&format!("BEGIN; {sql}"));
+            // A scan may also lock the row that ends its range.
+            assert_eq!(
+                b.rows("SELECT SUM(id < 3), SUM(id > 3) FROM t FOR UPDATE SKIP LOCKED"),
+                "0,197",
+                "{sql}"
+            );
+            a.run("ROLLBACK");
+        }
+    }
+}
+
+#[test]
+fn workers_with_an_optional_filter_take_one_job_each() {
+    let server = TestServer::new();
+    let mut workers = [server.client(), server.client()];
+    create_jobs(&mut workers[0]);
+    workers[0].run("ALTER TABLE job ADD KEY (state); UPDATE job SET state = id % 2");
+    let next =
+        "SELECT id FROM job WHERE ? IS NULL OR state = ? ORDER BY id DESC LIMIT 1 FOR UPDATE SKIP LOCKED";
+    for (worker, job) in workers.iter_mut().zip(["3", "1"]) {
+        worker.run(&format!("PREPARE s FROM '{next}'; SET @state = 1; BEGIN"));
+        assert_eq!(worker.rows("EXECUTE s USING @state, @state"), job);
+    }
+    assert_eq!(unlocked_jobs(&mut server.client()), "2 4");
 }

@@ -75,6 +75,8 @@ fn everyday_lookups_read_few_rows() {
         ),
         ("id FROM posts p WHERE id = [7] AND EXISTS (SELECT 1 FROM posts WHERE id = p.id AND sent = 1)", "7"),
         ("id FROM posts p WHERE EXISTS (SELECT 1 FROM posts WHERE id = p.id AND sent = [0]) LIMIT 1", "0"),
+        ("id FROM posts p WHERE id = [3] AND id IN (SELECT site FROM posts)", "3"),
+        ("id FROM posts p WHERE id = [3] AND id NOT IN (SELECT id FROM posts WHERE number + site = 0)", "3"),
         ("MIN(id), MAX(id) FROM posts", "0,1999"),
         ("MIN(id) FROM posts WHERE sent = [1]", "2"),
         ("DISTINCT site FROM posts", "0 1 2 3 4"),
@@ -176,7 +178,18 @@ impl Random {
     fn comparison(&mut self) -> String {
         let (column, values) = *self.pick(&COLUMNS);
         let [x, y] = [(); 2].map(|()| *self.pick(values));
-        match self.below(11) {
+        match self.below(20) {
+            11 | 12 => format!("NOT ({})", self.comparison()),
+            13..=15 => {
+                format!("({} {} {})", self.comparison(), self.pick(&["OR", "OR", "AND"]), self.comparison())
+            }
+            16 => format!("({x} IS NULL OR {x} {} {column})", self.pick(&["=", "<", ">="])),
+            17 => format!("{column} {}", self.pick(&["IS NULL", "IS NOT NULL", ""])),
+            18 => format!("{column} <> {x}"),
+            19 => format!(
+                "{column} {} (SELECT {column} FROM @ i WHERE id % 7 = 3)",
+                self.pick(&["IN", "NOT IN"])
+            ),
             8 => {
                 format!("{} MEMBER OF (j)", self.pick(&["1", "2.00", "2.5", "'1'", "-1", "'x'", "NULL", "a"]))
             }
@@ -210,7 +223,7 @@ impl Random {
         );
         let [one, two, three] = [(); 3].map(|()| *self.pick(&["", "DESC"]));
         let order = format!("ORDER BY {p} {one}, {q} {two}, id {three} LIMIT {}, 9", self.below(3) * 8);
-        match self.below(9) {
+        match self.below(13) {
             // Equal strings may be spelled differently, so they are not returned.
             0 if p != "s" => format!("SELECT DISTINCT {p} {from} ORDER BY 1 {one}"),
             1 if q != "s" => format!("SELECT MIN({q}), MAX({q}) {from} GROUP BY {p} ORDER BY {p} {one}"),
@@ -218,6 +231,8 @@ impl Random {
             3 => format!("SELECT COUNT(DISTINCT {p}), MAX(id) {from}"),
             4 => format!("SELECT * {from} {order} FOR UPDATE"),
             5 => format!("SELECT COUNT(*), SUM(id) {from}"),
+            6 | 7 => format!("SELECT id {from} ORDER BY id {one} FOR SHARE"),
+            8 | 9 => format!("SELECT COUNT(*), SUM(id) {from} FOR UPDATE"),
             _ => format!("SELECT id, {p}, {q} {from} {order}"),
         }
     }
@@ -282,5 +297,17 @@ fn no_result_depends_on_an_index() {
             let [plain, indexed] = on_both(&mut clients[0], &query);
             assert_eq!(indexed, plain, "seed {seed}: {definition}, {keys}: {query}");
         }
+    }
+}
+
+#[test]
+fn locking_read_finds_the_same_years_and_local_times_as_a_plain_read() {
+    let mut client = TestServer::new().client();
+    client.run("SET time_zone = 'Europe/Berlin'; CREATE TABLE t (y YEAR UNIQUE, at TIMESTAMP UNIQUE)");
+    client
+        .run("INSERT INTO t VALUES (2001, '2024-10-27 00:30:00+00:00'), (2024, '2024-10-27 01:10:00+00:00')");
+    for condition in ["y NOT IN (1e0, 24)", "NOT at >= '2024-10-27 02:30:00'"] {
+        let query = format!("SELECT SUM(y) FROM t WHERE {condition}");
+        assert_eq!(client.rows(&format!("{query} FOR SHARE")), client.rows(&query), "{query}");
     }
 }
