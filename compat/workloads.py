@@ -22,7 +22,7 @@ WORKLOADS = {
     "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
     "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150, 100.0),
     "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60, 100.0),
-    "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60, 95.0),
+    "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60, 100.0),
     "forwarding": Workload("random sessions on a forwarding replica, compared with the writer", 200, 20, 100.0),
     "schedules": Workload("random schedules of transactions on one writer", 5_000, 100, 93.0),
     "cluster-schedules": Workload(
