@@ -266,7 +266,8 @@ impl PlaygroundFixture {
         });
     }
 
-    /// Waits until an instance other than `old` is the writer.
+    /// Waits until an instance other than `old` is the writer. Call it before restarting `old`, which could
+    /// otherwise win the election.
     pub(crate) fn wait_for_another_writer(&self, old: &str) {
         self.wait_for("another writer", |state| {
             members(state, "instances")

@@ -200,12 +200,11 @@ fn writer_crash_during_volume_upgrade_leaves_data_correct() {
     let release = RELEASES[0];
     let cluster = start_from_release(release);
     for _ in 0..3 {
-        // While the other instance is still starting, the killed one may become the writer again.
         cluster.wait_until_ready();
         let writer = cluster.writer();
         cluster.playground(&["kill", &writer]);
-        cluster.playground(&["start", &writer]);
         cluster.wait_for_another_writer(&writer);
+        cluster.playground(&["start", &writer]);
         assert_expected_results(&cluster, release, &cluster.writer());
     }
     let mut client = cluster.connect("cluster");

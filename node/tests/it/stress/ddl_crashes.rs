@@ -69,8 +69,8 @@ fn kill_during(cluster: &PlaygroundFixture, statement: &str, after: Duration) ->
     });
     // The statement may lose its connection, but must not get a SQL error.
     assert_eq!(error_code(&result), None, "{result:?}");
-    cluster.playground(&["start", &writer]);
     cluster.wait_for_another_writer(&writer);
+    cluster.playground(&["start", &writer]);
     result.is_ok()
 }
 
