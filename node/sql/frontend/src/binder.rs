@@ -120,7 +120,8 @@ pub(crate) struct BindOutput {
 
 impl BindOutput {
     pub(crate) fn add_table(&mut self, added: TableReference) {
-        if !self.tables.iter().any(|known| known.access == added.access && known.module() == added.module()) {
+        let module = added.module();
+        if !self.tables.iter().any(|known| known.access == added.access && known.module() == module) {
             self.tables.push(added);
         }
     }

@@ -125,6 +125,11 @@ pub(crate) struct ScopeTable {
 }
 
 impl ScopeTable {
+    /// Returns the definition, unless this is a view, a derived table or a system table.
+    pub(crate) fn stored_table(&self) -> Option<&TableDef> {
+        self.table.as_deref().filter(|table| table.id != 0 && table.view.is_none())
+    }
+
     /// Creates the scope entry for a stored table.
     pub(crate) fn stored(table: &Arc<TableDef>, alias: &str, sql: &str, named_database: bool) -> Self {
         let columns = table.columns.iter().enumerate().map(|(ordinal, column)| ScopeColumn {

@@ -37,7 +37,7 @@ impl TableScan {
             candidates.retain(|it| !self.needs_sorting(it));
         }
         if let [only] = &candidates[..]
-            && only.index == self.path.index
+            && self.always_beats_full_scan(only)
         {
             return Ok(candidates.pop());
         }
@@ -46,11 +46,16 @@ impl TableScan {
         for candidate in candidates {
             let rows = self.count_rows(&candidate.ranges, limit)?;
             let fits_in_memory = rows <= MAX_BATCH_ROWS || !self.needs_sorting(&candidate);
-            if rows < limit && fits_in_memory || best.is_none() && candidate.index == self.path.index {
+            if rows < limit && fits_in_memory || best.is_none() && self.always_beats_full_scan(&candidate) {
                 (best, limit) = (Some(candidate), rows);
             }
         }
         Ok(best)
+    }
+
+    /// With a LIMIT, MySQL prefers ranges of any size, even in another index.
+    fn always_beats_full_scan(&self, found: &HintedRanges) -> bool {
+        found.index == self.path.index || self.may_end_early && !self.needs_sorting(found)
     }
 
     /// Returns whether the rows in these ranges lack the order that SQLite expects from the scan.

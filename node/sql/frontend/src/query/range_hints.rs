@@ -10,7 +10,7 @@ use node_sql_types::types::ColumnType;
 
 use super::scan_hints::is_literal_or_parameter;
 use crate::binder::Binder;
-use crate::expression::type_rules::{TypeClass, type_class};
+use crate::expression::type_rules::{TypeClass, is_enum_or_set, type_class};
 use crate::sql::{Sql, quote_text, sql};
 
 /// The values are arguments of one SQL function. Further comparisons are left out.
@@ -143,7 +143,7 @@ impl HintBuilder<'_, '_> {
         Some(match op {
             Equal | NotEqual if or_equal => RangeCondition::Equal { column, value },
             // MySQL uses no ranges for these types.
-            _ if matches!(stored.ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => return None,
+            _ if is_enum_or_set(&stored.ty) => return None,
             Equal | NotEqual => RangeCondition::Or(vec![less, greater]),
             _ if matches!(op, Less | LessEqual) == truth => less,
             _ => greater,

@@ -54,8 +54,7 @@ impl Binder<'_> {
     ) -> SqlResult<Option<Sql>> {
         let scope = self.scope();
         let (Some(query), Some(first)) = (context.query, scope.tables.first()) else { return Ok(filter) };
-        let is_stored = first.table.as_ref().is_some_and(|table| table.id != 0 && table.view.is_none());
-        if !is_stored
+        if first.stored_table().is_none()
             || !first.partitions.is_empty()
             || scope.has_nested_join
             || select.rollup

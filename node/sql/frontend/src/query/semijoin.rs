@@ -3,7 +3,6 @@
 //! SQLite runs `EXISTS (SELECT … WHERE inner = outer AND rest)` for each outer row. It runs the equivalent
 //! `outer IN (SELECT inner … WHERE rest)` once, and looks the outer rows up. The statistics decide which reads fewer rows.
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_parser::ast::{
     BinaryOp, Expr, ExprKind, JoinKind, Query, QueryBody, Select, SelectListItem, TableRef,
 };
@@ -13,7 +12,7 @@ use node_sql_types::types::ColumnType;
 use super::or_factoring::combine_all;
 use super::scan_hints::is_literal_or_parameter;
 use crate::binder::Binder;
-use crate::scope::{ColumnRef, Scope, ScopeTable};
+use crate::scope::{ColumnRef, Scope};
 use crate::sql::Sql;
 
 /// An outer query with fewer rows gains nothing from the rewrite.
@@ -65,10 +64,6 @@ fn is_inner_join(from: &TableRef) -> bool {
         }
         _ => false,
     }
-}
-
-fn stored_table(source: &ScopeTable) -> Option<&TableDef> {
-    source.table.as_deref().filter(|table| table.id != 0 && table.view.is_none())
 }
 
 fn is_same_key_type(one: &ColumnType, other: &ColumnType) -> bool {
@@ -179,13 +174,13 @@ impl Binder<'_> {
 
     fn is_never_null(&self, (source, column): ColumnRef) -> bool {
         let source = &self.scope().tables[source];
-        !source.is_optional && stored_table(source).is_some_and(|table| !table.columns[column].nullable)
+        !source.is_optional && source.stored_table().is_some_and(|table| !table.columns[column].nullable)
     }
 
     /// Returns whether a column is the first part of a visible index of a stored table.
     pub(super) fn leads_index(&self, (source, column): ColumnRef) -> bool {
         let mut indexes =
-            stored_table(&self.scope().tables[source]).into_iter().flat_map(|table| &table.indexes);
+            self.scope().tables[source].stored_table().into_iter().flat_map(|table| &table.indexes);
         indexes.any(|index| index.is_ordered() && !index.invisible && index.columns[0] == column)
     }
 
@@ -244,7 +239,7 @@ impl Binder<'_> {
     ) -> Option<bool> {
         let (source, column) =
             self.find_column_ref(subquery.outer).filter(|column| self.leads_index(*column))?;
-        let table = stored_table(&self.scope().tables[source])?;
+        let table = self.scope().tables[source].stored_table()?;
         let is_same_type = is_same_key_type(&table.columns[column].ty, &subquery.ty);
         let table_rows = self.ctx.catalog.planner_statistics(table).rows() as f64;
         let rows_for_page = has_limit.then_some(PAGE_ROWS * table_rows / subquery.rows);
@@ -257,7 +252,7 @@ impl Binder<'_> {
         let restrictions: Vec<_> = conditions.iter().filter_map(|it| self.restriction(it)).collect();
         let mut estimates = Vec::new();
         for (source, table) in self.scope().tables.iter().enumerate() {
-            let Some(table) = stored_table(table) else {
+            let Some(table) = table.stored_table() else {
                 continue;
             };
             let statistics = self.ctx.catalog.planner_statistics(table);

@@ -158,6 +158,24 @@ fn negated_conditions_lock_only_their_index_ranges() {
 }
 
 #[test]
+fn limit_makes_a_negated_condition_use_a_large_range() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE t (id INT PRIMARY KEY, pending BOOL, n INT, KEY (pending))");
+    let rows: Vec<String> = (1..=200).map(|id| format!("({id}, id > 100, 0)")).collect();
+    a.run(&format!("INSERT INTO t VALUES {}; ANALYZE TABLE t; SET @zero = 0", rows.join(", ")));
+    for statement in [
+        "SELECT * FROM t WHERE pending <> ? LIMIT 3 FOR UPDATE",
+        "UPDATE t SET pending = 2 WHERE pending <> ? LIMIT 3",
+        "DELETE FROM t WHERE pending <> ? LIMIT 3",
+    ] {
+        a.run(&format!("PREPARE s FROM '{statement}'; BEGIN; EXECUTE s USING @zero"));
+        assert_eq!(b.rows("SELECT COUNT(n) FROM t FOR UPDATE SKIP LOCKED"), "197", "{statement}");
+        a.run("ROLLBACK");
+    }
+}
+
+#[test]
 fn workers_with_an_optional_filter_take_one_job_each() {
     let server = TestServer::new();
     let mut workers = [server.client(), server.client()];

@@ -193,6 +193,9 @@ fn a_plain_read_locks_in_a_serializable_transaction_and_nowhere_else() {
 #[test]
 fn serializable_is_refused_during_an_upgrade_and_writes_continue() {
     let server = bank();
+    server
+        .client()
+        .run("CREATE FUNCTION f() RETURNS INT NO SQL BEGIN SET transaction_isolation = 3; RETURN 1; END");
     // A cluster parameter sets the global value without a check, like this statement before the upgrade.
     server.client().run("SET GLOBAL transaction_isolation = 'SERIALIZABLE'");
     server.store.set_upgrading(true);
@@ -203,6 +206,7 @@ fn serializable_is_refused_during_an_upgrade_and_writes_continue() {
         "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",
         "SET SESSION transaction_isolation = 'serializable'",
         "SET GLOBAL transaction_isolation = 3",
+        "SELECT f()",
     ] {
         assert_eq!(client.error(statement).0, 1235, "{statement}");
     }
