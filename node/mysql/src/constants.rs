@@ -88,6 +88,8 @@ pub(crate) mod column_type {
     pub(crate) const YEAR: u8 = 13;
     /// BIT values are sent as strings of raw big-endian bytes.
     pub(crate) const BIT: u8 = 16;
+    pub(crate) const TINY_BLOB: u8 = 249;
+    pub(crate) const BLOB: u8 = 252;
     pub(crate) const VAR_STRING: u8 = 253;
 }
 

@@ -89,7 +89,7 @@ impl PreparedStatement {
         let mut values = Vec::with_capacity(count);
         for (at, parameter_type) in self.types.iter().enumerate() {
             let value = if let Some(data) = self.long_data.get(&(at as u16)) {
-                Parameter::Value(Value::Bytes(data))
+                string_parameter(*parameter_type, data)
             } else if nulls[at / 8] & (1 << (at % 8)) != 0 {
                 Parameter::Value(Value::Null)
             } else {
@@ -98,6 +98,13 @@ impl PreparedStatement {
             values.push(value);
         }
         Ok(values)
+    }
+}
+
+fn string_parameter(parameter_type: ParameterType, bytes: &[u8]) -> Parameter<'_> {
+    match parameter_type.kind {
+        column_type::TINY_BLOB..=column_type::BLOB => Parameter::Blob(bytes),
+        _ => Parameter::Value(Value::Bytes(bytes)),
     }
 }
 
@@ -139,7 +146,7 @@ fn read_parameter<'a>(
             return Ok(Parameter::Decimal(String::from_utf8_lossy(reader.lenenc_bytes()?).into_owned()));
         }
         // VARCHAR, BIT and the other types from JSON upward are sent as strings.
-        15 | 16 | 245.. => Value::Bytes(reader.lenenc_bytes()?),
+        15 | 16 | 245.. => return Ok(string_parameter(parameter_type, reader.lenenc_bytes()?)),
         _ => return Err(MalformedPacket),
     }))
 }
@@ -168,7 +175,8 @@ mod tests {
         statement.add_long_data(0, b"ab", 4);
         statement.add_long_data(0, b"cd", 4);
         assert!(!statement.long_data_rejected);
-        assert_eq!(statement.bind(&[0, 1, 252, 0]), Ok(values([Value::Bytes(b"abcd")])));
+        assert_eq!(statement.bind(&[0, 1, 253, 0]), Ok(values([Value::Bytes(b"abcd")])));
+        assert_eq!(statement.bind(&[0, 1, 252, 0]), Ok(vec![Parameter::Blob(b"abcd")]));
         // Data over the limit, and a parameter that does not exist.
         for parameter in [0, 1] {
             statement.add_long_data(parameter, b"e", 4);

@@ -38,6 +38,8 @@ pub enum Value<'a> {
 pub enum Parameter<'a> {
     /// A number or a string, exactly as the client sent it.
     Value(Value<'a>),
+    /// A binary string, to which the client's character set does not apply.
+    Blob(&'a [u8]),
     /// The digits of a DECIMAL.
     Decimal(String),
     Date(String),

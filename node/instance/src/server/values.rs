@@ -87,24 +87,32 @@ pub(super) fn from_protocol_value(parameter: &Parameter<'_>, charset: Option<Cha
         | Parameter::Date(text)
         | Parameter::Time(text)
         | Parameter::DateTime(text) => Value::Text(text.clone()),
+        Parameter::Blob(bytes) => Value::Bytes(bytes.to_vec()),
         Parameter::Value(value) => match *value {
             node_mysql::Value::Null => Value::Null,
             node_mysql::Value::Int(number) => Value::Int(number),
             node_mysql::Value::UInt(number) => Value::UInt(number),
             node_mysql::Value::Double(number) => Value::Double(number),
-            node_mysql::Value::Bytes(bytes) => match (charset, str::from_utf8(bytes)) {
-                (Some(charset), _) => Value::Text(charset.decode(bytes).into_owned()),
-                (None, Ok(text)) => Value::Text(text.to_owned()),
-                (None, Err(_)) => Value::Bytes(bytes.to_vec()),
-            },
+            node_mysql::Value::Bytes(bytes) => {
+                decode_if_valid(bytes, charset).map_or_else(|| Value::Bytes(bytes.to_vec()), Value::Text)
+            }
         },
+    }
+}
+
+/// Returns `None` for invalid text, because many drivers send binary data as a string.
+fn decode_if_valid(bytes: &[u8], charset: Option<Charset>) -> Option<String> {
+    match charset {
+        Some(charset) => Some(charset.decode(bytes).into_owned())
+            .filter(|text| !text.contains(char::REPLACEMENT_CHARACTER) || charset.encode(text) == bytes),
+        None => str::from_utf8(bytes).ok().map(str::to_owned),
     }
 }
 
 /// Returns the type that a parameter represents if its value is text.
 pub(super) fn declared_type(parameter: &Parameter<'_>) -> ParameterType {
     match parameter {
-        Parameter::Value(_) => ParameterType::Text,
+        Parameter::Value(_) | Parameter::Blob(_) => ParameterType::Text,
         Parameter::Decimal(_) => ParameterType::Decimal,
         Parameter::Date(_) => ParameterType::Date,
         Parameter::Time(_) => ParameterType::Time,
@@ -148,5 +156,18 @@ mod tests {
         let from = |bytes| from_protocol_value(&Parameter::Value(node_mysql::Value::Bytes(bytes)), None);
         assert_eq!(from(b"abc"), Value::Text("abc".to_owned()));
         assert_eq!(from(&[0xff, 0]), Value::Bytes(vec![0xff, 0]));
+    }
+
+    #[test]
+    fn binary_parameters_are_not_decoded() {
+        let bytes = b"a\xff";
+        for (parameter, charset) in
+            [(Parameter::Blob(bytes), "latin1"), (Parameter::Value(node_mysql::Value::Bytes(bytes)), "gbk")]
+        {
+            assert_eq!(
+                from_protocol_value(&parameter, Charset::by_name(charset)),
+                Value::Bytes(bytes.to_vec())
+            );
+        }
     }
 }

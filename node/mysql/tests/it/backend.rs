@@ -307,6 +307,7 @@ impl Handler for Session {
         let sql = self.statements.get(&id).cloned().unwrap_or_default();
         let values = parameters.iter().map(|parameter| match parameter {
             Parameter::Value(value) => *value,
+            Parameter::Blob(bytes) => Value::Bytes(bytes),
             Parameter::Decimal(text)
             | Parameter::Date(text)
             | Parameter::Time(text)

@@ -681,6 +681,9 @@ fn enum_label(value: &Value, labels: &[String], collation: Collation) -> Option<
 }
 
 fn convert_json(value: &Value, name: &str) -> SqlResult<Value> {
+    if let Value::Bytes(_) = value {
+        return Err(SqlError::invalid_json_charset());
+    }
     if matches!(value, Value::Int(_) | Value::UInt(_) | Value::Double(_)) {
         let why = "not a JSON text, may need CAST";
         let text = format!("Invalid JSON text: \"{why}\" at position 0 in value for column '{name}'.");

@@ -90,6 +90,8 @@ pub enum ParameterBinding {
     TimeWithoutDate,
     /// The value is a pattern that does not start with a wildcard.
     PrefixPattern,
+    /// The value is NaN, which SQLite would turn into NULL.
+    NotANumber,
     /// The value is not allowed in its context.
     Invalid,
 }
@@ -171,6 +173,9 @@ impl ParameterConverter {
         let mut values = Cow::Borrowed(values);
         let mut checked = Vec::with_capacity(contexts.len());
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
+            if let Some(text) = self.bytes_as_text(*context, &values[at]) {
+                values.to_mut()[at] = text;
+            }
             let mut parameter = self.check(*context, &values[at], declared.get(at));
             if let Some(value) = parameter.converted.take() {
                 values.to_mut()[at] = value;
@@ -185,6 +190,11 @@ impl ParameterConverter {
                 _ => ParameterBinding::AsPrepared,
             };
             let binding = match (parameter.binding, parameter.actual, parameter.derived) {
+                _ if parameter.binding != Some(ParameterBinding::Invalid)
+                    && matches!(values[at], Value::Double(number) if number.is_nan()) =>
+                {
+                    ParameterBinding::NotANumber
+                }
                 (Some(binding), ..) => binding,
                 (_, None, _) => unchanged,
                 (_, Some(actual), _) if is_reprepared => ParameterBinding::Retyped(actual),
@@ -252,24 +262,20 @@ impl ParameterConverter {
             (ParameterContext::BitOrYear, Value::Text(text)) if actual == Some(Decimal) => {
                 return as_prepared(round_to_integer(text));
             }
+            (ParameterContext::Assigned(DateTime), _) if actual == Some(ParameterType::Time) => {
+                return CheckedParameter { binding: actual.map(ParameterBinding::Retyped), ..plain };
+            }
             (ParameterContext::AnyValue | ParameterContext::BitOrYear, _)
             | (ParameterContext::Assigned(Int | Unsigned), Value::Int(_) | Value::UInt(_))
             | (ParameterContext::Assigned(DateTime), _) => {
                 return as_prepared(None);
             }
             (ParameterContext::Assigned(ty) | ParameterContext::RetainedAssigned(ty), _) => {
-                let parsed =
-                    actual.filter(|actual| *actual == Text).and_then(|_| self.interpret(value, Text, ty));
-                let (parsed, parsed_type) = parsed.unzip();
-                let actual = parsed_type.or(actual);
-                // A numeric column converts the string itself, but a retained type need not be the column's.
-                let converted =
-                    parsed.filter(|_| ty.is_number() && context != ParameterContext::Assigned(ty));
-                return CheckedParameter {
-                    actual,
-                    is_mismatch: actual.is_some_and(|actual| !ty.accepts(actual)),
-                    ..as_prepared(converted)
-                };
+                let is_retained = context != ParameterContext::Assigned(ty);
+                return actual.map_or_else(
+                    || as_prepared(None),
+                    |sent| self.check_assigned(value, sent, ty, is_retained),
+                );
             }
         };
         let (converted, converted_type) =
@@ -277,6 +283,51 @@ impl ParameterConverter {
         let actual = converted_type.or(actual);
         let is_mismatch = derived.zip(actual).is_some_and(|(derived, actual)| !derived.accepts(actual));
         CheckedParameter { converted, actual, derived, is_mismatch, binding: None }
+    }
+
+    /// Checks a value that is assigned to a column. `ty` is the column's type, unless it is retained.
+    fn check_assigned(
+        self,
+        value: &Value,
+        sent: ParameterType,
+        ty: ParameterType,
+        is_retained: bool,
+    ) -> CheckedParameter {
+        use ParameterType::{Decimal, Text};
+        let (parsed, parsed_type) =
+            matches!(sent, Text | Decimal).then(|| self.interpret(value, sent, ty)).flatten().unzip();
+        let actual = parsed_type.filter(|_| sent == Text).unwrap_or(sent);
+        let may_need_cast = sent.is_temporal() && (is_retained || sent != ty);
+        CheckedParameter {
+            // A numeric column converts a string itself.
+            converted: parsed.filter(|_| sent == Decimal || is_retained && ty.is_number()),
+            actual: Some(actual),
+            derived: None,
+            is_mismatch: !ty.accepts(actual),
+            binding: Some(if may_need_cast {
+                ParameterBinding::Retyped(sent)
+            } else {
+                ParameterBinding::AsPrepared
+            }),
+        }
+    }
+
+    /// Reads a binary string as text where another type is expected, provided that this preserves its bytes.
+    fn bytes_as_text(self, context: ParameterContext, value: &Value) -> Option<Value> {
+        use ParameterContext::{
+            AnyValue, CountFrom, DateOrDateTime, Derived, Pattern, Retained, TypedByValue,
+        };
+        let Value::Bytes(bytes) = value else { return None };
+        let expects_other_type = match context {
+            Derived(ty) | Retained(ty) => ty != ParameterType::Bytes,
+            TypedByValue(ty) => ty != ParameterType::Text,
+            // A row count in LIMIT.
+            AnyValue => bytes.iter().all(u8::is_ascii_digit),
+            _ => matches!(context, Pattern | DateOrDateTime | CountFrom(_)),
+        };
+        (expects_other_type && (self.charset.is_none() || bytes.is_ascii()))
+            .then(|| str::from_utf8(bytes).ok())?
+            .map(Value::from)
     }
 
     /// Converts a value to the kind that its context expects, if that loses nothing. Decimals and times also get

@@ -359,6 +359,13 @@ impl Binder<'_> {
     fn bind_literal_or_parameter(&mut self, kind: &ExprKind, ty: &ColumnType) -> Option<BindParameterSource> {
         Some(BindParameterSource::Constant(match kind {
             _ if self.may_exceed_client_charset(kind, ty) => return None,
+            // The value must be encoded in the character set in which it was sent.
+            ExprKind::Param(_)
+                if type_class(ty) == TypeClass::Blob && self.ctx.session.variables.charsets().0.is_some() =>
+            {
+                return None;
+            }
+            ExprKind::Param(n) if self.temporal_parameter_for(*n, ty).is_some() => return None,
             ExprKind::Param(n) => {
                 self.note_assigned_parameter(*n, ty);
                 return Some(BindParameterSource::Parameter(*n));

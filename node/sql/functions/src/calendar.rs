@@ -146,10 +146,12 @@ fn extract(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let unit = args.text(0)?;
     let starts_with_date_part =
         ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY"].iter().any(|day| unit.starts_with(day));
-    // A TIME value has no day part, so its hours may exceed 23.
+    // A TIME value has no day part, so its hours may exceed 23. A string with only a date is read as a time too.
     let text = args.text(1)?;
-    let is_span =
-        unit.starts_with("DAY_") && (is_canonical_time(&text) || parse_datetime_prefix(&text).is_none());
+    let is_span = unit.starts_with("DAY_")
+        && (is_canonical_time(&text)
+            || text.trim().len() <= "YYYY-MM-DD".len()
+            || parse_datetime_prefix(&text).is_none());
     let (at, time) = if starts_with_date_part && !is_span {
         let at = read_datetime_allow_zeros(args, 1, ctx)?;
         (at, at.time_micros())

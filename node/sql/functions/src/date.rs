@@ -126,6 +126,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         time_value(ctx, micros, precision_arg(args, 1))
     }),
     ("temporal_number", temporal_number),
+    ("time_between_dates", time_between_dates),
     ("time_diff", time_diff),
     // Validates a decimal that is read as a time. Its text would be clamped instead.
     ("time_number", |args, ctx| {
@@ -503,12 +504,31 @@ fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }
 }
 
+/// `time_between_dates(a, b, digits)`: the difference between two dates or two datetimes, and NULL for one of each.
+fn time_between_dates(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let read = |at| -> FunctionResult<(i64, bool)> {
+        let date = read_datetime_allow_zeros(args, at, ctx)?;
+        let has_time = date.time_micros() != 0 || args.text(at)?.trim().len() > "YYYY-MM-DD".len();
+        Ok((date_for_difference(date).to_micros(), has_time))
+    };
+    let ((a, a_has_time), (b, b_has_time)) = (read(0)?, read(1)?);
+    if a_has_time != b_has_time {
+        return Err(NullOrError::Null);
+    }
+    time_value(ctx, a - b, precision_arg(args, 2))
+}
+
+/// Like [`normalize_zero_parts`], but the year 0 is allowed.
+fn date_for_difference(date: DateTime) -> DateTime {
+    normalize_zero_parts(date).unwrap_or(DateTime { month: date.month.max(1), day: date.day.max(1), ..date })
+}
+
 /// `time_diff(a, b, digits)`: the difference between two times or two datetimes.
 fn time_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let datetime = |at| -> FunctionResult<Option<DateTime>> {
         let text = args.text(at)?;
         match parse_zero_datetime(&text) {
-            Some(zero) => Ok(normalize_zero_parts(zero).or(Some(DateTime { month: 1, day: 1, ..zero }))),
+            Some(zero) => Ok(Some(date_for_difference(zero))),
             None => datetime_with_time_arg(args, at, ctx),
         }
     };

@@ -25,7 +25,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         check_argument_size(args)?;
         json_result(args, &array_of_arguments(args))
     }),
-    function("json_contains(document, document[, document]) truth?, of document", |args, _| {
+    function("json_contains(document, document[, text]) truth?", |args, _| {
         match (document(args, 0), document(args, 1)) {
             // Invalid JSON is an error even if the other argument is NULL.
             (Err(NullOrError::Null), Err(error)) => Err(error),
@@ -38,11 +38,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             (target, candidate) => Ok(json_contains(&target?, &candidate?, args.kill_signal())?.into()),
         }
     }),
-    function("json_extract(json, json, …) json?, of document", json_extract),
-    function("json_insert(json, json, json, …) json?, of document", |args, _| {
+    function("json_extract(document, json, …) json?", json_extract),
+    function("json_insert(document, json, json, …) json?", |args, _| {
         json_modify(args, JsonModifyMode::Insert)
     }),
-    function("json_keys(json[, json]) json?, of document", |args, _| {
+    function("json_keys(document[, json]) json?", |args, _| {
         let Json::Object(map) = document_at_path(args, |_| Err(SqlError::invalid_json_path_wildcard()))?
         else {
             return Err(NullOrError::Null);
@@ -52,7 +52,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             &Json::Array(sorted_members(&map).into_iter().map(|(key, _)| key.as_str().into()).collect()),
         )
     }),
-    function("json_length(document[, document]) int?, of document", |args, _| {
+    function("json_length(document[, text]) int?", |args, _| {
         Ok(Value::Int(match document_at_path(args, |count| Ok(Json::Array(vec![Json::Null; count])))? {
             Json::Array(items) => items.len() as i64,
             Json::Object(map) => map.len() as i64,
@@ -69,14 +69,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(Json::from(&*text).to_string().into())
     })
     .length(|it| Some(it.max_chars(0) * 6 + 2)),
-    function("json_remove(json, json, …) json?, of document", json_remove),
-    function("json_replace(json, json, json, …) json?, of document", |args, _| {
+    function("json_remove(document, json, …) json?", json_remove),
+    function("json_replace(document, json, json, …) json?", |args, _| {
         json_modify(args, JsonModifyMode::Replace)
     }),
-    function("json_set(json, json, json, …) json?, of document", |args, _| {
-        json_modify(args, JsonModifyMode::Set)
-    }),
-    function("json_type(document) text? 17, of document, in utf8mb4_bin", |args, _| {
+    function("json_set(document, json, json, …) json?", |args, _| json_modify(args, JsonModifyMode::Set)),
+    function("json_type(document) text? 17, in utf8mb4_bin", |args, _| {
         Ok(type_name(&document(args, 0)?).into())
     }),
     function("json_unquote(text) letters?, in utf8mb4_bin", |args, _| {
@@ -90,7 +88,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     .length(|it| Some(it.max_chars(0))),
     function("json_valid(text) truth?", |args, _| Ok(Json::parse(&args.text(0)?).is_ok().into())),
     // Implements `value MEMBER OF (array)` as `member_of(array, value)`.
-    function("member_of(json, json) truth?", |args, _| {
+    function("member_of(document, json) truth?", |args, _| {
         let (array, value) = (document(args, 0)?, json_value_arg(args, 1));
         if value.is_null() && !args.is_json(1) {
             return Err(NullOrError::Null);
@@ -102,6 +100,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 
 /// Internal JSON functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
+    // `invalid_document(function, position, value)`: an argument has a type that cannot hold a document.
+    ("invalid_document", |args, _| Err(SqlError::invalid_type_for_json(args.int(1)?, args.text(0)?).into())),
+    // A binary string is an error unless it is NULL.
+    ("binary_document", |args, _| args.bytes(0).and_then(|_| Err(SqlError::invalid_json_charset().into()))),
     ("json_weight", |args, _| Ok(Value::Bytes(json_sort_key(&document(args, 0)?)))),
     // The truth value of a document: MySQL compares it with the JSON number 0, so even `false` is true.
     ("json_holds", |args, _| {
@@ -253,6 +255,7 @@ pub(super) fn json_value_arg(args: &Args<'_>, at: usize) -> Json {
     match args.get(at) {
         Cell::Null => Json::Null,
         Cell::Int(value) => value.into(),
+        Cell::Double(value) if !value.is_finite() => 0.0.into(),
         Cell::Double(value) => value.into(),
         Cell::Text(bytes) | Cell::Bytes(bytes) => {
             let text = String::from_utf8_lossy(bytes);

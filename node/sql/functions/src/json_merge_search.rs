@@ -19,7 +19,7 @@ use super::string::like_rule;
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("json_array_append(json, json, json, …) json?, of document", |args, _| {
+    function("json_array_append(document, json, json, …) json?", |args, _| {
         check_argument_size(args)?;
         let mut document = document(args, 0)?;
         for at in (1..args.len()).step_by(2) {
@@ -34,7 +34,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
         json_result(args, &document)
     }),
-    function("json_array_insert(json, json, json, …) json?, of document", |args, _| {
+    function("json_array_insert(document, json, json, …) json?", |args, _| {
         check_argument_size(args)?;
         let mut document = document(args, 0)?;
         for at in (1..args.len()).step_by(2) {
@@ -55,7 +55,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
         json_result(args, &document)
     }),
-    function("json_contains_path(document, document, document, …) truth?, of document", |args, _| {
+    function("json_contains_path(document, text, text, …) truth?", |args, _| {
         let document = document(args, 0)?;
         let all = parse_one_or_all(args, 1)?;
         for at in 2..args.len() {
@@ -65,8 +65,8 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
         Ok(all.into())
     }),
-    function("json_depth(document) int?, of document", |args, _| Ok(depth(&document(args, 0)?).into())),
-    function("json_merge json_merge_preserve(json, json, …) json?, of document", |args, _| {
+    function("json_depth(document) int?", |args, _| Ok(depth(&document(args, 0)?).into())),
+    function("json_merge json_merge_preserve(document, document, …) json?", |args, _| {
         check_argument_size(args)?;
         let mut all = document(args, 0)?;
         for at in 1..args.len() {
@@ -74,7 +74,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
         json_result(args, &all)
     }),
-    function("json_merge_patch(json, json, …) json?, of document", |args, _| {
+    function("json_merge_patch(document, document, …) json?", |args, _| {
         check_argument_size(args)?;
         // After a NULL argument the result stays NULL until a non-object argument replaces it.
         let mut all = None;
@@ -89,12 +89,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
         json_result(args, &all.ok_or(NullOrError::Null)?)
     }),
-    function("json_overlaps(document, document) truth?, of document", |args, _| {
+    function("json_overlaps(document, document) truth?", |args, _| {
         let overlaps = overlaps(&document(args, 0)?, &document(args, 1)?, args.kill_signal());
         args.kill_signal().check()?;
         Ok(overlaps.into())
     }),
-    function("json_pretty(document) letters?, of document, in utf8mb4_bin", |args, _| {
+    function("json_pretty(document) letters?, in utf8mb4_bin", |args, _| {
         let document = document(args, 0)?;
         write_with_size_limit(args, |out| write_pretty(&document, 0, out))
     }),

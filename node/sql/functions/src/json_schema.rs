@@ -16,10 +16,10 @@ use super::sqlite_binding::{Args, FunctionResult};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("json_schema_valid(document, document) truth?, of document", |args, _| {
+    function("json_schema_valid(document, document) truth?", |args, _| {
         Ok(validate(args, "json_schema_valid")?.is_none().into())
     }),
-    function("json_schema_validation_report(document, document) json?, of document", |args, _| {
+    function("json_schema_validation_report(document, document) json?", |args, _| {
         let violation = validate(args, "json_schema_validation_report")?;
         Ok(violation.map_or_else(|| r#"{"valid": true}"#.to_owned(), |found| found.report()).into())
     }),

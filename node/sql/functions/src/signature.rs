@@ -70,7 +70,6 @@ impl BuiltinFunction {
                 .or_else(|| GeometryKind::from_name(ty).map(ReturnType::Geometry))?,
             max_chars: characters,
             metadata: ResultMetadata { length: length.unwrap_or(MaxResultLength::FromType), nullable },
-            requires_json_arg: more.contains("of document"),
             binary_follows_first_arg: more.contains("as first"),
             any_binary: more.contains("as any"),
             collation: more.split_once("in ").map(|(_, collation)| collation),
@@ -93,8 +92,6 @@ pub struct Signature {
     /// The declared result length in characters.
     pub max_chars: Option<u32>,
     pub metadata: ResultMetadata,
-    /// Set by the signature option `of document`: the first argument must be a JSON document.
-    pub requires_json_arg: bool,
     /// Set by the signature option `as first`: the first string argument decides whether the others are
     /// treated as binary.
     pub binary_follows_first_arg: bool,

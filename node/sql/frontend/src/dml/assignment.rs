@@ -7,7 +7,6 @@ use node_sql_catalog::column_conversion::{implicit_default, u64_from_be_bytes};
 use node_sql_functions::json_conversion_kind;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
-use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
 use node_sql_types::types::{ColumnType, Value};
@@ -50,10 +49,7 @@ impl Binder<'_> {
     pub(super) fn bind_value_for_column(&mut self, value: &Expr, column: &ColumnDef) -> SqlResult<TypedExpr> {
         let ty = &column.ty;
         let assigned = match value.kind {
-            ExprKind::Param(number) => {
-                self.note_assigned_parameter(number, ty);
-                self.unconverted_parameter(number)
-            }
+            ExprKind::Param(number) => self.bind_assigned_parameter(number, ty),
             _ => {
                 self.expect_type(value, parameter_type(ty));
                 self.bind_expr(value)?
@@ -222,12 +218,11 @@ impl TypedExpr {
                 let sql = sql!("({}||{})", quote_text(json::INTERNAL_JSON_PREFIX), value.as_document());
                 value.with_sql(sql)
             }
-            // A binary string gets the bytes of a column, or of an expression on one, in its own character set.
-            (TypeClass::Text, TypeClass::Blob)
-                if value.is_column() || value.coercibility <= Coercibility::Implicit =>
-            {
+            // A binary string gets the bytes of the value in its own character set.
+            (TypeClass::Text, TypeClass::Blob) if value.needs_encoding() || is_enum_or_set(&value.ty) => {
                 Self::new(value.coerce_to(ty), ty.clone())
             }
+
             // TEXT and BLOB columns get the bytes of a BIT value; shorter string types get its decimal
             // digits.
             (_, TypeClass::Text | TypeClass::Blob) if ty.is_lob() => value.bit_as_bytes(),

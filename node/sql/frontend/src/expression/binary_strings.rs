@@ -19,6 +19,11 @@ impl TypedExpr {
         type_class(&self.ty) == TypeClass::Blob && !self.is_derived_from_null()
     }
 
+    /// Strings are UTF-8 internally, so only those in other character sets need to be encoded.
+    pub(crate) fn needs_encoding(&self) -> bool {
+        self.collation().is_some_and(|own| Charset::by_name(own.info().charset).is_some())
+    }
+
     /// Reads a binary string as text. Bytes that are invalid in the character set cause error 3854.
     fn decode(&self, collation: Collation) -> Self {
         let (charset, ty) = (collation.info().charset, varchar(self.max_chars(), collation));
@@ -80,12 +85,9 @@ fn decode_all(operands: &mut [TypedExpr], collation: Collation) {
     }
 }
 
-/// Strings are UTF-8 internally, so only those in other character sets need to be encoded.
 fn encode_all(operands: &mut [TypedExpr]) {
     for operand in operands {
-        if let Some(collation) =
-            operand.collation().filter(|own| Charset::by_name(own.info().charset).is_some())
-        {
+        if let Some(collation) = operand.collation().filter(|_| operand.needs_encoding()) {
             let ty =
                 varchar(operand.max_chars().saturating_mul(collation.max_char_bytes()), Collation::binary());
             let bytes = TypedExpr::new(operand.as_bytes(), ty).with_coercibility(operand.coercibility);

@@ -193,14 +193,16 @@ impl TypedExpr {
                     // As in `NOW() - ?`, the value may be a number rather than a date.
                     TypedExprKind::CastParameter { bound, .. } if digits == 0 => sql!("to_bits({})", bound),
                     TypedExprKind::CastParameter { bound, .. } => bound.clone(),
-                    TypedExprKind::WidenedDate { fractional, .. } if digits > 0 => fractional.clone(),
+                    TypedExprKind::WidenedDate { original, .. } if digits > 0 => {
+                        sql!("temporal_number({})", original)
+                    }
                     _ => sql!("temporal_number({})", self.sql()),
                 };
                 let length = u32::from(precision_and_scale(&self.ty).0);
                 if digits == 0 {
                     let node = match &self.node {
-                        TypedExprKind::WidenedDate { fractional, .. } => {
-                            TypedExprKind::WidenedDate { value: number, fractional: fractional.clone() }
+                        TypedExprKind::WidenedDate { original, .. } => {
+                            TypedExprKind::WidenedDate { value: number, original: original.clone() }
                         }
                         _ => TypedExprKind::Computed(number),
                     };
@@ -253,8 +255,8 @@ impl TypedExpr {
 
     /// Returns the SQL of the value as a SQLite REAL.
     pub(crate) fn as_real(&self) -> Sql {
-        if let TypedExprKind::WidenedDate { fractional, .. } = &self.node {
-            return sql!("CAST({} AS REAL)", fractional);
+        if let TypedExprKind::WidenedDate { original, .. } = &self.node {
+            return sql!("CAST(temporal_number({}) AS REAL)", original);
         }
         let number = self.as_number();
         match type_class(&number.ty) {

@@ -321,7 +321,7 @@ fn as_blob(value: &TypedExpr) -> Sql {
     match (type_class(&value.ty), value.string_literal()) {
         // Convert any string literal to bytes, including one that is binary only because the connection's
         // character set is `binary`.
-        (_, Some(text)) => {
+        (_, Some(text)) if !value.needs_encoding() => {
             TypedExpr::literal(Value::Bytes(text.as_bytes().to_vec()), ColumnType::VarBinary(0)).sql()
         }
         (TypeClass::Blob, _) => value.sql(),

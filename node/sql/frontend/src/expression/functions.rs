@@ -5,7 +5,7 @@
 //! their binding depends on more than the argument types.
 
 mod control_flow;
-pub(super) mod json;
+pub(crate) mod json;
 mod numbers;
 mod strings;
 mod temporal;
@@ -233,8 +233,8 @@ pub(super) fn is_integer_argument(function: &str, position: usize) -> bool {
     )
 }
 
-/// Converts an argument to the type that the function expects. `written` is the argument's syntax tree.
-fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>) -> Sql {
+/// Converts an argument to the type that the function expects. `at` is its index in the call.
+fn coerce_argument(arg_type: ArgType, value: &TypedExpr, call: &FunctionCall, at: usize) -> Sql {
     let is_text = matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
     match arg_type {
         ArgType::Text => value.as_string(),
@@ -257,9 +257,8 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
         ArgType::Date if value.has_temporal_value() => value.mark_date_source(value.as_datetime()),
         ArgType::Date => value.mark_date_source(value.as_string()),
         ArgType::Time => value.unrounded().as_time(),
-        ArgType::Document if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
-        ArgType::Document => value.as_string(),
-        ArgType::JsonValue => as_json_argument(value, written),
+        ArgType::Document => json::document_argument(&call.name, at, value),
+        ArgType::JsonValue => as_json_argument(value, call.args.get(at)),
     }
 }
 
@@ -346,9 +345,6 @@ impl Binder<'_> {
         let Some(signature) = signatures().get(&*call.name) else {
             return Err(SqlError::internal("a built-in function has no signature"));
         };
-        if signature.requires_json_arg {
-            json::require_document(call, &args[0])?;
-        }
         let reads_string = matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText)
             || matches!(&*call.name, "char_length" | "character_length");
         for (at, arg) in args.iter_mut().enumerate() {
@@ -363,8 +359,7 @@ impl Binder<'_> {
         } else if signature.any_binary {
             unify_charsets(&mut args[sources]);
         }
-        let form =
-            |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call.args.get(at));
+        let form = |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call, at);
         let sql = build_call_sql(format!("my_{}", call.name), args.iter().enumerate().map(form));
         Ok(self.typed_call_result(signature, sql, &args))
     }

@@ -57,6 +57,11 @@ pub(crate) fn parameter_type(ty: &ColumnType) -> ParameterType {
     }
 }
 
+/// Like NaN in MySQL, negative infinity is out of range in arithmetic, and every column is greater.
+fn nan_substitute() -> TypedExpr {
+    TypedExpr::new(Sql::text("(-9e999)"), ColumnType::DOUBLE)
+}
+
 /// Returns the operands from which an expression takes its type, and their type if nothing else determines it.
 fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
     use BinaryOp::{Add, Divide, Modulo, Multiply, Subtract};
@@ -358,6 +363,7 @@ impl Binder<'_> {
                     ..cast
                 }
             }
+            (ParameterBinding::NotANumber, _) => nan_substitute(),
             (ParameterBinding::TimeWithoutDate, _) => {
                 let bound = self.typed_parameter(number, ParameterType::Time);
                 let (date, time) = (bound.as_datetime(), bound.sql());
@@ -400,6 +406,34 @@ impl Binder<'_> {
             _ => ParameterContext::Assigned(parameter_type(ty)),
         };
         self.parameters.set_context(number, context);
+    }
+
+    /// Binds a parameter that is assigned to a column of type `ty`.
+    pub(crate) fn bind_assigned_parameter(&mut self, number: usize, ty: &ColumnType) -> TypedExpr {
+        self.note_assigned_parameter(number, ty);
+        if self.parameter_binding(number) != ParameterBinding::NotANumber {
+            return self
+                .temporal_parameter_for(number, ty)
+                .unwrap_or_else(|| self.unconverted_parameter(number));
+        }
+        match type_class(ty) {
+            TypeClass::Int | TypeClass::Decimal | TypeClass::Text | TypeClass::Blob => {
+                TypedExpr::new(Sql::text("0"), ColumnType::BIGINT)
+            }
+            _ if self.ctx.session.variables.is_strict() => nan_substitute(),
+            _ => TypedExpr::null(ColumnType::Null),
+        }
+    }
+
+    /// Binds a date or time parameter with its own type if a column of type `ty` would misread its string form.
+    pub(crate) fn temporal_parameter_for(&self, number: usize, ty: &ColumnType) -> Option<TypedExpr> {
+        let ParameterBinding::Retyped(sent) = self.parameter_binding(number) else { return None };
+        let value = self.typed_parameter(number, sent);
+        let (from, to) = (type_class(&value.ty), type_class(ty));
+        let changes_kind =
+            to.is_number() || to.is_temporal() && (from == TypeClass::Time) != (to == TypeClass::Time);
+        // Unlike in an expression, a bound time gets today's date.
+        (from.is_temporal() && changes_kind).then(|| TypedExpr::new(value.sql(), value.ty))
     }
 
     /// Binds a parameter as a string, for a consumer that accepts a value of any type.

@@ -53,8 +53,8 @@ pub(crate) enum TypedExprKind {
     StringWithNumber(Sql, Box<TypedExpr>),
     /// A number that does not become an integer by the usual rounding of its type.
     NumberWithInteger { number: Sql, integer: Sql },
-    /// A DATETIME that may stem from a DATE, as in COALESCE. As a fractional number, a DATE gets no time of day.
-    WidenedDate { value: Sql, fractional: Sql },
+    /// A DATETIME that may stem from a DATE, as in COALESCE. In `original`, a DATE has no time of day.
+    WidenedDate { value: Sql, original: Sql },
     /// A time whose string form includes a date.
     TimeWithString { time: Sql, text: Sql },
     /// The string that a date or time function returns for a string argument. `date` and `time` are the SQL

@@ -21,6 +21,7 @@ use crate::binder::{Binder, TargetTable};
 use crate::ddl::columns::apply_column_names;
 use crate::ddl::views::invalid_view_error;
 use crate::expression::aggregates::has_aggregate;
+use crate::expression::functions::json::document_argument;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::windows::find_window_function;
@@ -145,11 +146,7 @@ impl Binder<'_> {
             }
             _ => error,
         };
-        let document = self.bind_expr(document).map_err(unknown)?;
-        let document = match document.ty {
-            ColumnType::Json => sql!("as_json({})", document.sql()),
-            _ => document.sql(),
-        };
+        let document = document_argument("json_table", 0, &self.bind_expr(document).map_err(unknown)?);
         let name = self.new_alias("t");
         let metas: Vec<ColumnMeta> = rows
             .columns()

@@ -101,3 +101,73 @@ fn negative_auto_increment_is_reported_as_unsigned() {
     let told = client.run("INSERT INTO t VALUES (-999)").done[0].last_insert_id;
     assert_eq!(told.cast_signed(), -999);
 }
+
+#[test]
+fn typed_parameters_are_converted_for_their_columns() {
+    let mut client = TestServer::new().client();
+    client.run("SET timestamp = 1578200000");
+    for (column, value, ty, stored) in [
+        ("INT", "2020-01-02", ParameterType::Date, "20200102"),
+        ("TIME", "2020-01-02", ParameterType::Date, "00:00:00"),
+        ("DATETIME", "10:11:12", ParameterType::Time, "2020-01-05 10:11:12"),
+        ("DATE", "10:11:12", ParameterType::Time, "2020-01-05"),
+        ("TEXT", "1.5E-7", ParameterType::Decimal, "0.00000015"),
+    ] {
+        client.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t (c {column})"));
+        for sql in ["INSERT INTO t VALUES (?)", "UPDATE t SET c = ?"] {
+            client.execute_typed(sql, &[value.into()], &[ty]).expect(sql);
+            assert_eq!(client.rows("SELECT c FROM t"), stored, "{column}: {sql}");
+        }
+    }
+}
+
+#[test]
+fn bound_nan_does_not_silently_become_null() {
+    let mut client = TestServer::new().client();
+    client.run(
+        "SET sql_mode = 'STRICT_TRANS_TABLES'; CREATE TABLE t (x DOUBLE, n INT); INSERT INTO t VALUES (1, 1)",
+    );
+    for (sql, code) in [
+        ("INSERT INTO t (x) VALUES (?)", Some(1264)),
+        ("UPDATE t SET x = ?", Some(1264)),
+        ("UPDATE t SET x = x + ?", Some(1690)),
+        ("UPDATE t SET n = ?", None),
+        ("DELETE FROM t WHERE x <= ?", None),
+    ] {
+        let result = client.execute_typed(sql, &[Value::Double(f64::NAN)], &[]);
+        assert_eq!(result.err().map(|error| error.code), code, "{sql}");
+    }
+    assert_eq!(client.rows("SELECT * FROM t"), "1,0");
+    let sql = "SELECT JSON_ARRAY(?, ?)";
+    let answer = client.execute_typed(sql, &[f64::INFINITY, f64::NAN].map(Value::Double), &[]).expect(sql);
+    assert_eq!(crate::tests::text_of(&answer.rows), "[0.0, 0.0]");
+}
+
+#[test]
+fn binary_column_gets_the_bytes_that_a_latin1_client_sent() {
+    let mut client = TestServer::new().client();
+    client.run(
+        "CREATE TABLE t (b BLOB); CREATE PROCEDURE p(x BLOB) INSERT INTO t VALUES (x); SET NAMES latin1",
+    );
+    for value in ["é".into(), Value::Bytes(vec![0xe9])] {
+        for sql in [
+            "INSERT INTO t VALUES (?)",
+            "INSERT INTO t VALUES (CONCAT(?, ''))",
+            "CALL p(?)",
+            "UPDATE t SET b = ?",
+        ] {
+            client.execute_typed(sql, std::slice::from_ref(&value), &[]).expect(sql);
+            assert_eq!(client.rows("SELECT DISTINCT HEX(b), b = 'é' FROM t"), "E9,1", "{sql}");
+        }
+    }
+}
+
+#[test]
+fn binary_parameter_is_compared_in_the_collation_of_a_text_column() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (s VARCHAR(9)); INSERT INTO t VALUES ('ABC'); SET @b = _binary'abc'");
+    client.run("PREPARE s FROM 'SELECT s = ?, UPPER(?) FROM t'");
+    assert_eq!(client.rows("EXECUTE s USING @b, @b"), "1,ABC");
+    let sql = "SELECT s FROM t LIMIT ?";
+    assert_eq!(client.execute(sql, &[Value::Bytes(b"1".to_vec())]).expect(sql).rows.len(), 1);
+}

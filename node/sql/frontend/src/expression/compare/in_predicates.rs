@@ -82,7 +82,9 @@ impl Binder<'_> {
         let prefix = if not { "NOT " } else { "" };
         if let ExprKind::Row(row) = &value.kind {
             let width = |item: &Expr| if let ExprKind::Row(row) = &item.kind { row.len() } else { 0 };
-            let parts = match items.len() > 1 && items.iter().all(|item| width(item) == row.len()) {
+            let is_flat = row.iter().all(|element| width(element) == 0);
+            let parts = match items.len() > 1 && is_flat && items.iter().all(|item| width(item) == row.len())
+            {
                 true => self.bind_row_in_list(row, items)?,
                 false => {
                     let same =

@@ -283,8 +283,8 @@ impl Binder<'_> {
                     .iter()
                     .zip(&forms)
                     .map(|(arg, form)| if is_date(arg) { arg.sql() } else { form.clone() });
-                let fractional = sql!("temporal_number(coalesce({}))", Sql::join(own, ","));
-                TypedExprKind::WidenedDate { value: sql!("coalesce({})", Sql::join(forms, ",")), fractional }
+                let original = sql!("coalesce({})", Sql::join(own, ","));
+                TypedExprKind::WidenedDate { value: sql!("coalesce({})", Sql::join(forms, ",")), original }
             }
             _ => TypedExprKind::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
         };

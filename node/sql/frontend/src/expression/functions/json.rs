@@ -1,6 +1,6 @@
 //! JSON functions that need custom binding.
 
-use node_sql_functions::{ArgType, UNLIMITED_ARGS};
+use node_sql_functions::UNLIMITED_ARGS;
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::collation_by_name;
@@ -8,11 +8,9 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind};
 
 use super::{
-    SpecialCaseFunction, argument_count_error, build_call_sql, coerce_argument, is_number_or_temporal,
-    special_case_function,
+    SpecialCaseFunction, argument_count_error, build_call_sql, is_number_or_temporal, special_case_function,
 };
 use crate::binder::Binder;
-use crate::expression::coerce::integer_literal;
 use crate::expression::type_rules::{is_enum_or_set, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
@@ -27,8 +25,8 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     }),
     special_case_function("json_valid", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
-        if is_number_or_temporal(&args[0]) {
-            return Ok(integer_literal(0));
+        if is_number_or_temporal(&args[0]) || args[0].is_binary_string() {
+            return Ok(TypedExpr::new(sql!("iif({} IS NULL,NULL,0)", args[0].sql()), ColumnType::BIGINT));
         }
         binder.bind_by_signature(call, args)
     }),
@@ -40,12 +38,18 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("json_value", (1, 2), |binder, call| binder.bind_json_value(call, None)),
 ];
 
-/// Checks the type of a function's first argument.
-pub(super) fn require_document(call: &FunctionCall, value: &TypedExpr) -> SqlResult<()> {
-    if is_number_or_temporal(value) || is_enum_or_set(&value.ty) {
-        return Err(SqlError::invalid_type_for_json(&call.name, "a JSON string or JSON type is required"));
+/// Converts the argument at index `at` of a function to a document. As in MySQL, a value of the wrong type is an error
+/// only when it is evaluated.
+pub(crate) fn document_argument(function: &str, at: usize, value: &TypedExpr) -> Sql {
+    if value.ty == ColumnType::Json {
+        sql!("as_json({})", value.as_document())
+    } else if is_number_or_temporal(value) || is_enum_or_set(&value.ty) {
+        sql!("invalid_document({},{},{})", quote_text(function), at + 1, value.sql())
+    } else if value.is_binary_string() {
+        sql!("binary_document({})", value.sql())
+    } else {
+        value.as_string()
     }
-    Ok(())
 }
 
 /// Converts every second argument to a string, because an object's keys are not formatted as JSON values.
@@ -56,17 +60,13 @@ pub(crate) fn with_text_keys(mut args: Vec<TypedExpr>) -> Vec<TypedExpr> {
     args
 }
 
-fn document_sql(call: &FunctionCall, value: &TypedExpr) -> SqlResult<Sql> {
-    require_document(call, value).map(|()| coerce_argument(ArgType::Document, value, None))
-}
-
 impl Binder<'_> {
     fn bind_json_search(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_args(call)?;
         // The document's strings are like binary-collated literals, so a column's collation takes precedence.
         let has_precedence = matches!(args[2].coercibility, Coercibility::Explicit | Coercibility::Implicit);
         let collation = if has_precedence { args[2].ty.sqlite_collation() } else { "BINARY" };
-        let first = [document_sql(call, &args[0])?, sql!("'{}'", collation)];
+        let first = [document_argument(&call.name, 0, &args[0]), sql!("'{}'", collation)];
         let all: Vec<_> = first.into_iter().chain(args[1..].iter().map(TypedExpr::as_string)).collect();
         Ok(TypedExpr::new(build_call_sql("my_json_search", all), ColumnType::Json))
     }
@@ -96,8 +96,12 @@ impl Binder<'_> {
             Some(ty) => ty.clone(),
         };
         let encoded_type = quote_text(&serde_json::to_string(&ty).map_err(SqlError::internal)?);
-        let sql =
-            sql!("json_value_as({},{},{})", document_sql(call, document)?, path.as_string(), encoded_type);
+        let sql = sql!(
+            "json_value_as({},{},{})",
+            document_argument(&call.name, 0, document),
+            path.as_string(),
+            encoded_type
+        );
         Ok(TypedExpr::new(sql, ty))
     }
 }

@@ -9,8 +9,9 @@ use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
-use super::{SpecialCaseFunction, argument_count_error, special_case_function};
+use super::{SpecialCaseFunction, argument_count_error, is_builtin, special_case_function};
 use crate::binder::Binder;
+use crate::expression::compare::is_date;
 use crate::expression::conditional::has_cast_parameter;
 use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
@@ -33,7 +34,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         let args = binder.bind_args(call)?;
         let number = sql!(
             "CAST(my_weekday({}) AS REAL)",
-            super::coerce_argument(node_sql_functions::ArgType::Date, &args[0], None)
+            super::coerce_argument(node_sql_functions::ArgType::Date, &args[0], call, 0)
         );
         let name = binder.bind_by_signature(call, args)?;
         let number = Box::new(TypedExpr::new(number, ColumnType::DOUBLE));
@@ -75,12 +76,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         let digits = argument_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("to_time({},{})", args[0].as_time(), digits), ColumnType::Time(digits)))
     }),
-    special_case_function("timediff", (2, 2), |binder, call| {
-        let args = binder.bind_temporal_args(call)?;
-        let digits = max_fsp(&args);
-        let sql = sql!("time_diff({},{},{})", time_argument(&args[0]), time_argument(&args[1]), digits);
-        Ok(TypedExpr::new(sql, ColumnType::Time(digits)))
-    }),
+    special_case_function("timediff", (2, 2), |binder, call| binder.bind_time_diff(call)),
     special_case_function("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
     special_case_function("timestampadd", (2, 2), |binder, call| {
         let [amount, base] = call.args.as_slice() else { return Err(argument_count_error("timestampadd")) };
@@ -146,25 +142,20 @@ fn datetime_argument(value: &TypedExpr) -> Sql {
     }
 }
 
-/// Converts a value for a function that takes either a TIME or a datetime. A DATE, even from a subquery,
-/// becomes a datetime.
-fn time_argument(value: &TypedExpr) -> Sql {
-    match type_class(&value.ty) {
-        TypeClass::Date => value.coerce_to(&ColumnType::DateTime(0)),
-        _ => value.as_time(),
-    }
-}
-
-/// Returns whether ADDTIME and SUBTIME use the time part of this second argument if it includes a date.
-/// Otherwise they return NULL.
-fn yields_time_part(addend: &Expr) -> bool {
-    match &addend.kind {
+/// Converts `value`, the bound form of `expr`, for a function that takes a time interval. Literals and most functions
+/// then lose their date. Columns and date arithmetic keep it, which makes ADDTIME return NULL.
+fn interval_argument(expr: &Expr, value: &TypedExpr) -> Sql {
+    let loses_date = match &expr.kind {
         ExprKind::Cast(..) | ExprKind::Temporal(..) => true,
-        ExprKind::Function(call) => {
-            matches!(&*call.name, "timestamp" | "coalesce" | "ifnull" | "greatest" | "least")
-        }
+        ExprKind::Function(call) => match &*call.name {
+            "adddate" | "subdate" | "date_add" | "date_sub" | "timestampadd" | "addtime" | "subtime"
+            | "str_to_date" | "if" => false,
+            "timestamp" => call.args.len() == 1,
+            name => call.database.is_none() && call.over.is_none() && is_builtin(name),
+        },
         _ => false,
-    }
+    };
+    if loses_date && is_date(value) { sql!("to_time({},6)", value.as_time()) } else { value.as_time() }
 }
 
 /// Returns the fractional seconds precision of a time that is built from a number of seconds.
@@ -232,7 +223,7 @@ impl Binder<'_> {
         let value = match is_date_unit(unit) {
             true if is_fractional(&args[0]) => args[0].as_date(),
             true => datetime_argument(&args[0]),
-            false => args[0].unrounded().as_time(),
+            false => interval_argument(&call.args[0], &args[0].unrounded()),
         };
         let length = match unit {
             "QUARTER" => 2,
@@ -256,7 +247,8 @@ impl Binder<'_> {
         let (sql, digits) = match args.get(1) {
             Some(time) => {
                 let digits = datetime_fraction_digits(&args[0]).max(max_fsp(&args[1..]));
-                (sql!("add_time(to_datetime({},{}),{},1,{})", first, digits, time.sql(), digits), digits)
+                let time = interval_argument(&call.args[1], time);
+                (sql!("add_time(to_datetime({},{}),{},1,{})", first, digits, time, digits), digits)
             }
             None => {
                 let digits = datetime_fraction_digits(&args[0]);
@@ -264,6 +256,27 @@ impl Binder<'_> {
             }
         };
         Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
+    }
+
+    /// Binds TIMEDIFF, which is NULL unless both values are times, both are dates or both are datetimes.
+    fn bind_time_diff(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_temporal_args(call)?;
+        call.args.iter().for_each(|arg| self.keep_bound_dates(arg));
+        let digits = max_fsp(&args);
+        let as_date = |arg: &TypedExpr| match &arg.node {
+            TypedExprKind::WidenedDate { original, .. } => original.clone(),
+            TypedExprKind::Conditional(choice) if is_date(arg) => choice.as_date(arg),
+            _ => arg.as_date(),
+        };
+        let sql = if !args.iter().any(is_date) {
+            sql!("time_diff({},{},{})", args[0].as_time(), args[1].as_time(), digits)
+        } else if args.iter().any(|arg| type_class(&arg.ty) == TypeClass::Time) {
+            // The operands stay in the SQL, because they may be aggregates.
+            sql!("iif(0,coalesce({},{}),NULL)", args[0].sql(), args[1].sql())
+        } else {
+            sql!("time_between_dates({},{},{})", as_date(&args[0]), as_date(&args[1]), digits)
+        };
+        Ok(TypedExpr::new(sql, ColumnType::Time(digits)))
     }
 
     /// Binds ADDTIME or SUBTIME.
@@ -280,13 +293,13 @@ impl Binder<'_> {
         // A string result shows fractional seconds only if they are not zero.
         let digits = if is_text { Sql::null() } else { Sql::from(precision) };
 
-        let addend = match type_class(&args[1].ty) {
-            TypeClass::Date | TypeClass::DateTime if yields_time_part(&call.args[1]) => {
-                sql!("to_time({},6)", args[1].as_time())
-            }
-            _ => args[1].as_time(),
+        let addend = interval_argument(&call.args[1], &args[1]);
+        let base = match type_class(&args[0].ty) {
+            TypeClass::Date => args[0].coerce_to(&ColumnType::DateTime(0)),
+            TypeClass::DateTime if matches!(args[0].node, TypedExprKind::Conditional(_)) => args[0].sql(),
+            _ => args[0].as_time(),
         };
-        let time = sql!("add_time({},{},{},{})", time_argument(&args[0]), addend, sign, digits);
+        let time = sql!("add_time({},{},{},{})", base, addend, sign, digits);
         if has_cast_parameter(&args[..1]) && type_class(&ty) == TypeClass::Time {
             // A bound datetime loses its date only after the addition, and keeps it as a string.
             let cast = sql!("to_time({},{})", &time, precision);
@@ -313,7 +326,7 @@ impl Binder<'_> {
             return None;
         }
         self.scope().tables.iter().filter(|it| it.partitions.is_empty()).find_map(|scope_table| {
-            let table = scope_table.table.as_ref().filter(|table| table.id != 0 && table.view.is_none())?;
+            let table = scope_table.stored_table()?;
             let column = scope_table.columns.iter().find(|column| column.sql == value.sql())?;
             Some(sql!(
                 "{}.{}",
