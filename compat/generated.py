@@ -38,6 +38,9 @@ class Pair:
         self.tables: list[str] = []
 
     def open(self) -> None:
+        # A statement that has timed out on Borealis is still running, and holds its metadata locks.
+        if self.sessions and not self.sessions[-1].open:
+            self.servers[-1].end_of(self.sessions[-1])
         for session in self.sessions:
             cut(session)
         self.sessions = [server.connect(self.database) for server in self.servers]

@@ -25,7 +25,7 @@ TYPES = {
     r"DATE'[^']*'": [FIELD_TYPE.DATE],
     r"TIMESTAMP'[^']*'": [FIELD_TYPE.DATETIME],
     r"TIME'[^']*'": [FIELD_TYPE.TIME],
-    r"'[^']*'": [],
+    r"'[^']*'": [FIELD_TYPE.VAR_STRING] * 3 + [FIELD_TYPE.BLOB],
 }
 IDENTICAL, MYSQL_SPECIFIC = "identical", "a MySQL-specific result"
 OTHER_RESULT, OTHER_ERROR = "a result differs", "only one server reports an error"
@@ -66,6 +66,8 @@ def variable_value(kind: int, text: str) -> str:
     """Returns SQL for a user variable of the parameter's type. A variable holds a time as a string."""
     if kind == FIELD_TYPE.DOUBLE:
         return f"{float(text):e}"
+    if kind == FIELD_TYPE.BLOB:
+        return f"_binary'{text}'"
     if kind == FIELD_TYPE.NEWDECIMAL and "." not in text:
         return f"{text}.0"
     return text if kind in (FIELD_TYPE.LONGLONG, FIELD_TYPE.NEWDECIMAL, FIELD_TYPE.NULL) else f"'{text}'"
@@ -156,8 +158,8 @@ class BindingPlayer(generated.Player):
 
     def classify(self, sql: str, table: str | None) -> str:
         self.difference = super().differs(sql, table)
-        if self.answers[0].lost:
-            # Some statements crash MySQL 8.0.33.
+        if any(answer.lost for answer in self.answers):
+            # Some statements time out, or crash MySQL 8.0.33.
             self.pair.begin(self.pair.tables)
         if not self.difference:
             return IDENTICAL
