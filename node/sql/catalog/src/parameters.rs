@@ -53,8 +53,12 @@ pub enum ParameterContext {
     CountFrom(i64),
     /// The value is assigned as it is to a column of this type. If it does not fit, the other parameters are retyped.
     Assigned(ParameterType),
-    /// The value is assigned to a BIT or YEAR column, which must not take a DECIMAL for a string.
-    BitOrYear,
+    /// Like `Assigned`, for a BIT or YEAR column, which must not take a DECIMAL for a string.
+    BitOrYear(ParameterType),
+    /// Like a derived string, but a binary value stays binary, as in JSON_ARRAY.
+    TextOrBytes,
+    /// A string whose characters are counted, as in LEFT. A binary value is text only if it is ASCII.
+    CountedText,
     /// The value is a string: the pattern of a LIKE that an index may answer.
     Pattern,
     Derived(ParameterType),
@@ -68,9 +72,14 @@ impl ParameterContext {
     /// Returns the context for later executions of a statement that has been prepared again with a value of this type.
     pub fn after_repreparation(self, ty: ParameterType) -> Self {
         match self {
-            Self::Pattern if ty == ParameterType::Text => self,
-            Self::Derived(_) | Self::TypedByValue(_) | Self::Pattern => Self::Retained(ty),
+            Self::Pattern | Self::TextOrBytes | Self::CountedText if ty == ParameterType::Text => self,
+            Self::Derived(_)
+            | Self::TypedByValue(_)
+            | Self::Pattern
+            | Self::TextOrBytes
+            | Self::CountedText => Self::Retained(ty),
             Self::Assigned(_) => Self::RetainedAssigned(ty),
+            Self::BitOrYear(_) => Self::BitOrYear(ty),
             _ => self,
         }
     }
@@ -82,8 +91,10 @@ pub enum ParameterBinding {
     /// The value has the type that PREPARE has given to the parameter.
     #[default]
     AsPrepared,
-    /// The value has this type instead.
+    /// The statement has been prepared again with a value of this type, from which other parameters may derive theirs.
     Retyped(ParameterType),
+    /// The value has this type, but the other parameters keep the types that PREPARE has given to them.
+    OwnType(ParameterType),
     /// The value is not valid for this type. The plan casts it, with a warning, unless it is used as a string.
     CastTo(ParameterType),
     /// The value is a TIME where a date is expected. It gets the zero date.
@@ -157,7 +168,9 @@ impl ParameterType {
                 Self::Date => actual != Self::DateTime,
                 Self::Time => actual != Self::Date,
                 Self::DateTime => true,
-                Self::Int | Self::Unsigned | Self::Bit | Self::Year | Self::Text | Self::Bytes => false,
+                Self::Bit => actual == Self::Unsigned,
+                Self::Year => matches!(actual, Self::Int | Self::Unsigned),
+                Self::Int | Self::Unsigned | Self::Text | Self::Bytes => false,
             }
     }
 }
@@ -167,10 +180,12 @@ impl ParameterConverter {
     pub fn resolve<'v>(
         self,
         contexts: &[ParameterContext],
-        values: &'v [Value],
+        sent: &'v [Value],
         declared: &[ParameterType],
     ) -> ResolvedParameters<'v> {
-        let mut values = Cow::Borrowed(values);
+        use ParameterBinding::{OwnType, Retyped};
+        use ParameterType::{Bytes, Text};
+        let mut values = Cow::Borrowed(sent);
         let mut checked = Vec::with_capacity(contexts.len());
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
             if let Some(text) = self.bytes_as_text(*context, &values[at]) {
@@ -184,9 +199,15 @@ impl ParameterConverter {
         }
         let is_reprepared = checked.iter().any(|parameter| parameter.is_mismatch);
         let mut bindings = Vec::new();
-        for (at, parameter) in checked.iter().enumerate() {
+        for (at, parameter) in checked.iter_mut().enumerate() {
+            let is_string = parameter.actual == Some(Text) && parameter.binding.is_none();
+            if is_reprepared && is_string && matches!(sent[at], Value::Bytes(_)) {
+                // The parameter no longer has a derived character set in which its bytes could be read.
+                values.to_mut()[at] = sent[at].clone();
+                parameter.actual = Some(Bytes);
+            }
             let unchanged = match contexts[at] {
-                ParameterContext::Retained(ty) if !is_reprepared => ParameterBinding::Retyped(ty),
+                ParameterContext::Retained(ty) if !is_reprepared => Retyped(ty),
                 _ => ParameterBinding::AsPrepared,
             };
             let binding = match (parameter.binding, parameter.actual, parameter.derived) {
@@ -197,9 +218,9 @@ impl ParameterConverter {
                 }
                 (Some(binding), ..) => binding,
                 (_, None, _) => unchanged,
-                (_, Some(actual), _) if is_reprepared => ParameterBinding::Retyped(actual),
+                (_, Some(actual), _) if is_reprepared => Retyped(actual),
                 (_, Some(actual), derived) if derived.unwrap_or_default() == actual => unchanged,
-                (_, Some(actual), None) => ParameterBinding::Retyped(actual),
+                (_, Some(actual), None) => OwnType(actual),
                 (_, Some(actual), Some(derived)) => match self.widen(&values[at], actual, derived) {
                     Some(value) => {
                         values.to_mut()[at] = value;
@@ -207,9 +228,13 @@ impl ParameterConverter {
                     }
                     None if actual == ParameterType::Time => ParameterBinding::TimeWithoutDate,
                     None if derived.is_number() || derived.is_temporal() => ParameterBinding::CastTo(derived),
-                    None => ParameterBinding::Retyped(actual),
+                    None => OwnType(actual),
                 },
             };
+            // Many drivers send binary data as a string, which must not fail to be read as text beside a column.
+            let is_invalid_text = || matches!(&values[at], Value::Bytes(bytes) if !self.is_text(bytes));
+            let binding =
+                if binding == Retyped(Bytes) && is_invalid_text() { OwnType(Bytes) } else { binding };
             if binding != ParameterBinding::AsPrepared {
                 bindings.resize(contexts.len(), ParameterBinding::AsPrepared);
                 bindings[at] = binding;
@@ -250,7 +275,9 @@ impl ParameterConverter {
             {
                 return CheckedParameter { binding: Some(ParameterBinding::PrefixPattern), ..plain };
             }
-            (Pattern, _) => (Text, Some(Text)),
+            (Pattern | ParameterContext::TextOrBytes | ParameterContext::CountedText, _) => {
+                (Text, Some(Text))
+            }
             (ParameterContext::TypedByValue(expected), _) => (expected, None),
             (ParameterContext::CountFrom(least), _) => {
                 let is_exact = matches!(actual, Some(Int | Unsigned | Text));
@@ -259,13 +286,15 @@ impl ParameterConverter {
                     None => CheckedParameter { binding: Some(ParameterBinding::Invalid), ..plain },
                 };
             }
-            (ParameterContext::BitOrYear, Value::Text(text)) if actual == Some(Decimal) => {
-                return as_prepared(round_to_integer(text));
+            (ParameterContext::BitOrYear(ty), _) => {
+                let rounded = (actual == Some(Decimal)).then(|| round_to_integer(&value.text())).flatten();
+                let is_mismatch = actual.is_some_and(|actual| !ty.accepts(actual));
+                return CheckedParameter { is_mismatch, ..as_prepared(rounded) };
             }
             (ParameterContext::Assigned(DateTime), _) if actual == Some(ParameterType::Time) => {
                 return CheckedParameter { binding: actual.map(ParameterBinding::Retyped), ..plain };
             }
-            (ParameterContext::AnyValue | ParameterContext::BitOrYear, _)
+            (ParameterContext::AnyValue, _)
             | (ParameterContext::Assigned(Int | Unsigned), Value::Int(_) | Value::UInt(_))
             | (ParameterContext::Assigned(DateTime), _) => {
                 return as_prepared(None);
@@ -315,7 +344,7 @@ impl ParameterConverter {
     /// Reads a binary string as text where another type is expected, provided that this preserves its bytes.
     fn bytes_as_text(self, context: ParameterContext, value: &Value) -> Option<Value> {
         use ParameterContext::{
-            AnyValue, CountFrom, DateOrDateTime, Derived, Pattern, Retained, TypedByValue,
+            AnyValue, CountFrom, CountedText, DateOrDateTime, Derived, Pattern, Retained, TypedByValue,
         };
         let Value::Bytes(bytes) = value else { return None };
         let expects_other_type = match context {
@@ -323,11 +352,15 @@ impl ParameterConverter {
             TypedByValue(ty) => ty != ParameterType::Text,
             // A row count in LIMIT.
             AnyValue => bytes.iter().all(u8::is_ascii_digit),
+            CountedText => bytes.is_ascii(),
             _ => matches!(context, Pattern | DateOrDateTime | CountFrom(_)),
         };
-        (expects_other_type && (self.charset.is_none() || bytes.is_ascii()))
-            .then(|| str::from_utf8(bytes).ok())?
-            .map(Value::from)
+        (expects_other_type && self.is_text(bytes)).then(|| Value::Text(value.text().into_owned()))
+    }
+
+    /// Returns whether the bytes are the same string in the client's character set and in UTF-8.
+    fn is_text(self, bytes: &[u8]) -> bool {
+        if self.charset.is_some() { bytes.is_ascii() } else { str::from_utf8(bytes).is_ok() }
     }
 
     /// Converts a value to the kind that its context expects, if that loses nothing. Decimals and times also get

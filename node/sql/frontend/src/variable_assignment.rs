@@ -2,6 +2,7 @@
 //!
 //! A user variable has no type of its own, so for one these functions take [`ColumnType::Null`].
 
+use node_sql_catalog::parameters::ParameterContext;
 use node_sql_catalog::plan::Query;
 use node_sql_parser::ast::{Expr, IntoTarget, Query as AstQuery, QueryBody};
 use node_sql_types::error::SqlResult;
@@ -16,6 +17,9 @@ use crate::sql::sql;
 impl Binder<'_> {
     pub(crate) fn plan_assigned_value(&mut self, expr: &Expr, ty: &ColumnType) -> SqlResult<Query> {
         self.scopes.push(Scope::new());
+        if *ty == ColumnType::Null {
+            self.expect_context(expr, ParameterContext::TextOrBytes);
+        }
         let value = self.bind_expr(expr)?;
         let value = self.coerce_assigned(value, expr, ty);
         self.scopes.pop();

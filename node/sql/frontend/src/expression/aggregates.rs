@@ -319,6 +319,10 @@ impl Binder<'_> {
 
     /// Binds MIN or MAX.
     fn bind_min_max(&mut self, call: &FunctionCall, value: &TypedExpr, over: &Sql) -> SqlResult<TypedExpr> {
+        let number = self
+            .is_computed_from_parameters(&call.args[0])
+            .then(|| TypedExpr::new(value.as_real(), ColumnType::DOUBLE));
+        let value = number.as_ref().unwrap_or(value);
         if value.ty == ColumnType::Json {
             let sql = sql!("json_{}({}){}", call.name.as_str(), value.sql(), over);
             return Ok(TypedExpr::new(sql, ColumnType::Json));

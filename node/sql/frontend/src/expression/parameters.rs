@@ -6,6 +6,7 @@
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
 use node_sql_functions::{ArgType, signatures};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FunctionCall};
+use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::ColumnType;
@@ -141,11 +142,8 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
         ("interval" | "bin" | "oct" | "conv", _) => ParameterType::Int,
         (name, _) if is_integer_argument(name, position) => ParameterType::Int,
         ("bit_count" | "bit_and" | "bit_or" | "bit_xor", _) => ParameterType::Bytes,
-        ("min" | "max", _) if !matches!(call.args[position].kind, ExprKind::Param(_)) => {
-            ParameterType::Double
-        }
         ("date", _) => ParameterType::Date,
-        ("concat" | "concat_ws", _) => ParameterType::Text,
+        ("concat" | "concat_ws" | "min" | "max", _) => ParameterType::Text,
         ("sum" | "avg" | "sign" | "point", _) => ParameterType::Double,
         ("timestampdiff" | "unix_timestamp" | "extract" | "time", _) | ("convert_tz" | "timestamp", 0) => {
             ParameterType::DateTime
@@ -161,12 +159,23 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
     })
 }
 
+/// Returns the context of a parameter that is a whole argument, if the function notices that its value is binary.
+fn string_argument_context(call: &FunctionCall, position: usize) -> Option<ParameterContext> {
+    match (&*call.name, position) {
+        ("char_length" | "character_length" | "ord" | "reverse", 0)
+        | ("left" | "right" | "mid" | "substr" | "substring", 0) => Some(ParameterContext::CountedText),
+        ("json_arrayagg", 0) | ("json_objectagg", 1) => Some(ParameterContext::TextOrBytes),
+        (name, _) => (signatures().get(name)?.arg_types(position) == ArgType::JsonValue)
+            .then_some(ParameterContext::TextOrBytes),
+    }
+}
+
 impl Binder<'_> {
     /// Returns the parameters from which an untyped expression takes its type, or `None` for a typed expression.
     fn untyped_parameters(&self, expr: &Expr) -> Option<Vec<usize>> {
         let number = |source: &Expr| match source.kind {
             ExprKind::Param(number)
-                if self.parameter_binding(number) == ParameterBinding::AsPrepared
+                if self.has_derived_type(number)
                     && self.parameters.contexts.get(number) == Some(&ParameterContext::AnyValue) =>
             {
                 Some(number)
@@ -174,6 +183,26 @@ impl Binder<'_> {
             _ => None,
         };
         innermost_type_sources(expr).map(number).collect()
+    }
+
+    /// Returns whether a parameter stands for the type that PREPARE has derived, whatever its value is.
+    fn has_derived_type(&self, number: usize) -> bool {
+        matches!(self.parameter_binding(number), ParameterBinding::AsPrepared | ParameterBinding::OwnType(_))
+    }
+
+    /// Returns whether an expression is computed from parameters alone. MIN and MAX take such an argument for a
+    /// DOUBLE before its parameters get their types.
+    pub(super) fn is_computed_from_parameters(&self, expr: &Expr) -> bool {
+        type_sources(expr).is_some()
+            && innermost_type_sources(expr)
+                .all(|source| matches!(source.kind, ExprKind::Param(number) if self.has_derived_type(number)))
+    }
+
+    /// Gives an expression this context if it is a parameter.
+    pub(crate) fn expect_context(&mut self, expr: &Expr, context: ParameterContext) {
+        if let ExprKind::Param(number) = expr.kind {
+            self.parameters.set_context(number, context);
+        }
     }
 
     pub(crate) fn parameter_binding(&self, number: usize) -> ParameterBinding {
@@ -250,15 +279,14 @@ impl Binder<'_> {
             ExprKind::Binary(BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor, ..) => {
                 self.keep_bound_types(peers, &[ParameterType::Double])
             }
+            ExprKind::Assign(_, value) => self.expect_context(value, ParameterContext::TextOrBytes),
             ExprKind::BitNot(inner) => self.expect_type(inner, ParameterType::Bytes),
             ExprKind::Cast(inner, ty) => {
                 let expected =
                     if let ColumnType::Time(_) = ty { ParameterType::DateTime } else { parameter_type(ty) };
-                if let ExprKind::Param(number) = inner.kind {
-                    let is_parsed = matches!(ty, ColumnType::Int { .. } | ColumnType::Time(_));
-                    let parsed_as = if is_parsed { expected } else { ParameterType::Text };
-                    self.parameters.set_context(number, ParameterContext::TypedByValue(parsed_as));
-                }
+                let is_parsed = matches!(ty, ColumnType::Int { .. } | ColumnType::Time(_));
+                let parsed_as = if is_parsed { expected } else { ParameterType::Text };
+                self.expect_context(inner, ParameterContext::TypedByValue(parsed_as));
                 self.expect_type(inner, expected);
             }
             ExprKind::DateAdd(base, interval, _) => {
@@ -278,11 +306,14 @@ impl Binder<'_> {
             }
             ExprKind::Function(call) if call.database.is_none() => {
                 if let Some((position, least)) = window_count_argument(call)
-                    && let Some(ExprKind::Param(number)) = call.args.get(position).map(|it| &it.kind)
+                    && let Some(count) = call.args.get(position)
                 {
-                    self.parameters.set_context(*number, ParameterContext::CountFrom(least));
+                    self.expect_context(count, ParameterContext::CountFrom(least));
                 }
                 for (position, argument) in call.args.iter().enumerate() {
+                    if let Some(context) = string_argument_context(call, position) {
+                        self.expect_context(argument, context);
+                    }
                     argument_type(call, position).into_iter().for_each(|ty| self.expect_type(argument, ty));
                 }
             }
@@ -370,9 +401,11 @@ impl Binder<'_> {
                 let node = TypedExprKind::TemporalString { text: date.clone(), date, time, folded: None };
                 TypedExpr::from_node(node, ColumnType::DateTime(6))
             }
-            (ParameterBinding::Retyped(ty), _) | (_, Some(&ParameterContext::Derived(ty))) => {
-                self.typed_parameter(number, ty)
+            (ParameterBinding::Retyped(ParameterType::Bytes), _) => {
+                self.typed_parameter(number, ParameterType::Bytes).with_coercibility(Coercibility::Coercible)
             }
+            (ParameterBinding::Retyped(ty) | ParameterBinding::OwnType(ty), _)
+            | (_, Some(&ParameterContext::Derived(ty))) => self.typed_parameter(number, ty),
             (_, Some(ParameterContext::CountFrom(_))) => self.typed_parameter(number, ParameterType::Int),
             _ => self.unconverted_parameter(number),
         }
@@ -401,7 +434,7 @@ impl Binder<'_> {
     /// Records that a parameter is assigned to a column of type `ty`.
     pub(crate) fn note_assigned_parameter(&mut self, number: usize, ty: &ColumnType) {
         let context = match ty {
-            ColumnType::Bit(_) | ColumnType::Year => ParameterContext::BitOrYear,
+            ColumnType::Bit(_) | ColumnType::Year => ParameterContext::BitOrYear(parameter_type(ty)),
             ColumnType::Json => return,
             _ => ParameterContext::Assigned(parameter_type(ty)),
         };

@@ -168,6 +168,18 @@ fn binary_parameter_is_compared_in_the_collation_of_a_text_column() {
     client.run("CREATE TABLE t (s VARCHAR(9)); INSERT INTO t VALUES ('ABC'); SET @b = _binary'abc'");
     client.run("PREPARE s FROM 'SELECT s = ?, UPPER(?) FROM t'");
     assert_eq!(client.rows("EXECUTE s USING @b, @b"), "1,ABC");
-    let sql = "SELECT s FROM t LIMIT ?";
-    assert_eq!(client.execute(sql, &[Value::Bytes(b"1".to_vec())]).expect(sql).rows.len(), 1);
+    let sql = "SELECT s, ? FROM t LIMIT ?";
+    for first in ["a".into(), Value::Int(1)] {
+        assert_eq!(client.execute(sql, &[first, Value::Bytes(b"1".to_vec())]).expect(sql).rows.len(), 1);
+    }
+}
+
+#[test]
+fn parameter_that_keeps_its_own_type_does_not_retype_the_others() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (ms DATETIME(3)); INSERT INTO t VALUES ('2024-01-15 10:20:30.25')");
+    let sql = "SELECT NULLIF(?, LEAST(?, ?)) < ms FROM t";
+    let values = ["2024-01-15", "2024-01-15", "2024-01-15 10:20:30"].map(Value::from);
+    let types = [ParameterType::Date, ParameterType::Text, ParameterType::DateTime];
+    assert_eq!(client.execute_typed(sql, &values, &types).expect(sql).rows, [[Value::Null]]);
 }
