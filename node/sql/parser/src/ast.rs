@@ -176,6 +176,9 @@ impl Expr {
             _ => None,
         }
     }
+    pub fn has_subquery(&self) -> bool {
+        self.contains(|part| part.subquery().is_some())
+    }
     /// Splits a chain of one operator into its operands, left to right: `a AND b AND c` has three.
     pub fn split_operands(&self, joined_by: BinaryOp) -> Vec<&Self> {
         let (mut found, mut pending) = (Vec::new(), vec![self]);
@@ -371,15 +374,14 @@ impl Query {
     /// Removes parentheses that enclose the whole query.
     pub fn without_parentheses(&self) -> &Self {
         match &self.body {
-            QueryBody::Nested(inner)
-                if self.has_no_order_or_limit()
-                    && self.with.queries.is_empty()
-                    && self.locking.is_empty() =>
-            {
-                inner.without_parentheses()
-            }
+            QueryBody::Nested(inner) if self.is_only_body() => inner.without_parentheses(),
             _ => self,
         }
+    }
+
+    /// Returns whether the query has no WITH, ORDER BY, LIMIT or locking clause.
+    pub fn is_only_body(&self) -> bool {
+        self.has_no_order_or_limit() && self.with.queries.is_empty() && self.locking.is_empty()
     }
 
     /// Creates a query that has no clauses other than its body.

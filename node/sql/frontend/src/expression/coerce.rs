@@ -181,7 +181,6 @@ impl TypedExpr {
             TypedExprKind::TemporalString { text, .. } => {
                 return Self::new(sql!("{}(temporal_number({}))", sql_function, text), ColumnType::DOUBLE);
             }
-
             _ => {}
         }
         match type_class(&self.ty) {
@@ -289,7 +288,7 @@ impl TypedExpr {
             // exceed the range of a signed integer.
             (TypeClass::Decimal | TypeClass::Double, Some(choice)) => choice.as_bitwise_operand(),
             (TypeClass::Int, _) if !self.ty.can_exceed_i64() => self.sql(),
-            (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
+            (TypeClass::Decimal, None) => sql!("cast_int({})", self.unrounded().sql()),
             _ => sql!("to_bits({})", self.check_bigint_range(self.sql())),
         }
     }

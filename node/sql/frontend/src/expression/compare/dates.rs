@@ -128,6 +128,7 @@ impl Binder<'_> {
         // MySQL's join optimizer adds this conversion, and a single-table UPDATE or DELETE bypasses it.
         let is_single_table_change = !self.scope().targets.is_empty() && self.scope().tables.len() == 1;
         let is_converted = written.into_iter().all(references_columns) && !is_single_table_change;
+        let is_string = |value: &TypedExpr| is_text(value) || value.is_binary_string();
         let is_read_as_string = |value: &TypedExpr| {
             !is_converted
                 && is_text(value)
@@ -141,11 +142,11 @@ impl Binder<'_> {
             _ if is_date(&left) && is_read_as_string(&right) => (left, right.clone().with_sql(right.sql())),
             _ if is_date(&right) && is_read_as_string(&left) => (left.clone().with_sql(left.sql()), right),
             _ if !is_converted => (left, right),
-            (ColumnType::Date, _) if is_text(&right) => {
+            (ColumnType::Date, _) if is_string(&right) => {
                 let right = day(&right);
                 (left, right)
             }
-            (_, ColumnType::Date) if is_text(&left) => (day(&left), right),
+            (_, ColumnType::Date) if is_string(&left) => (day(&left), right),
             _ => (left, right),
         }
     }

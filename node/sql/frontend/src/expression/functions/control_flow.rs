@@ -64,6 +64,14 @@ fn mixes_bound_time(args: &[TypedExpr]) -> bool {
         && args.iter().any(|arg| arg.is_parameter() && type_class(&arg.ty) == TypeClass::Time)
 }
 
+/// Returns whether MySQL's common type of the operands is VARCHAR or VARBINARY, provided that it is a string.
+fn merges_to_varchar(operands: &[TypedExpr]) -> bool {
+    let has = |test: fn(&ColumnType) -> bool| operands.iter().any(|operand| test(&operand.ty));
+    !has(ColumnType::is_lob)
+        && (has(|ty| matches!(ty, ColumnType::VarChar { .. } | ColumnType::VarBinary(_)))
+            || !has(|ty| matches!(ty, ColumnType::Char { .. } | ColumnType::Binary(_))))
+}
+
 /// Returns whether one of the operands of a decimal result has another scale, which it keeps until it is displayed.
 fn has_varying_scale(operands: &[TypedExpr], ty: &ColumnType) -> bool {
     let differs = |operand: &TypedExpr| {
@@ -338,8 +346,9 @@ impl Binder<'_> {
             }
             sql!("{}({})", sql_function, Sql::join(forms, ","))
         });
-        // With a TIME or YEAR among them, the arguments of a string result are compared again as numbers if one is needed.
+        // With a TIME or YEAR among them, the arguments of a VARCHAR result are compared again as numbers if one is needed.
         let node = if matches!(type_class(&ty), TypeClass::Text | TypeClass::Blob)
+            && merges_to_varchar(&args)
             && args.iter().any(|arg| matches!(arg.ty, ColumnType::Time(_) | ColumnType::Year))
         {
             let number = sql!("{}({})", sql_function, Sql::join(args.iter().map(TypedExpr::as_real), ","));
@@ -391,6 +400,10 @@ impl Binder<'_> {
         let date = sql!("extreme_date{}", &operands);
         let number = TypedExpr::new(sql!("extreme_date_number{}", operands), ColumnType::DOUBLE);
         let result = self.derive_string_result(date.clone(), length, &args);
-        Some(TypedExpr { node: TypedExprKind::StringWithNumber(date, Box::new(number)), ..result })
+        let node = match merges_to_varchar(&args) {
+            true => TypedExprKind::StringWithNumber(date, Box::new(number)),
+            false => TypedExprKind::SelectedOperand(date),
+        };
+        Some(TypedExpr { node, ..result })
     }
 }

@@ -80,12 +80,12 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
 
 /// Converts the first argument of FORMAT to the number that is formatted.
 fn format_function_operand(value: &TypedExpr) -> TypedExpr {
-    match &value.ty {
-        // The string form of a FLOAT, or of a conditional expression's branch, would round differently.
-        ColumnType::Float { .. } | ColumnType::Double { .. } => {
-            TypedExpr::new(value.as_real(), ColumnType::DOUBLE)
-        }
-        _ => value.as_number(),
+    let class = type_class(&value.ty);
+    // The string form of a FLOAT, or of a conditional expression's branch, would round differently. So would the
+    // digits of a time as a decimal.
+    match class == TypeClass::Double || class.is_temporal() {
+        true => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
+        false => value.as_number(),
     }
 }
 

@@ -90,6 +90,13 @@ impl Binder<'_> {
         compared: bool,
         operands: &mut Vec<SetOperand>,
     ) -> SqlResult<SetExpression> {
+        // Parentheses only group operands, which still get the types of the whole set operation.
+        if let QueryBody::Nested(query) = body
+            && query.is_only_body()
+            && query.into.is_empty()
+        {
+            return self.bind_set_operands(&query.body, compared, operands);
+        }
         let QueryBody::Set { op, all, left, right } = body else {
             operands.push(self.bind_set_operand(body, compared)?);
             return Ok(SetExpression::Operand(operands.len() - 1));
