@@ -144,6 +144,8 @@ pub(crate) struct BindMode {
     pub(crate) in_aggregate: bool,
     /// Whether the next CASE is the CASE statement of a stored program, which compares like `=`.
     pub(crate) is_case_statement: bool,
+    /// Whether the next logical operator is part of a condition that selects rows, and not of a computed value.
+    pub(crate) is_filter: bool,
     /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
     pub(crate) rollup: Option<RollupLevel>,
     pub(crate) duplicate: Option<OnDuplicateKeyContext>,
@@ -204,6 +206,7 @@ impl<'a> Binder<'a> {
                 access: TableAccess::Snapshot,
                 in_aggregate: false,
                 is_case_statement: false,
+                is_filter: false,
                 rollup: None,
                 duplicate: None,
                 target_tables: Vec::new(),

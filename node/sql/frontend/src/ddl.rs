@@ -44,7 +44,7 @@ use super::translate_row_expression;
 use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
 use crate::ddl::columns::{apply_column_names, check_column_name};
 use crate::ddl::table_validation::{check_auto_increment, check_table_definition, name_check_constraints};
-use crate::dml::assignment::keeps_quotient_digits;
+use crate::dml::assignment::inserted_query_options;
 use crate::expression::functions::is_volatile;
 use crate::query::from::{has_outer_join, may_be_updatable, where_subquery_reads_own_table};
 use crate::query::select::SelectOptions;
@@ -207,8 +207,7 @@ impl Binder<'_> {
         query: &Query,
     ) -> SqlResult<CreateTableSelect> {
         self.mode.access = TableAccess::DmlSource;
-        let unrounded = keeps_quotient_digits(query);
-        let mut rows = self.bind_query(query, SelectOptions { unrounded, ..SelectOptions::default() })?;
+        let mut rows = self.bind_query(query, inserted_query_options(query))?;
         let mut selected: Vec<ColumnDef> = Vec::new();
         for meta in &rows.columns {
             if selected.iter().any(|column| column.name.eq_ignore_ascii_case(&meta.name)) {

@@ -32,7 +32,6 @@ use crate::expression::aggregates::has_aggregate;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::query::or_factoring::factor_disjunctions;
-use crate::query::select::SelectOptions;
 
 use assignment::convert_hex_literals;
 
@@ -90,9 +89,7 @@ impl Binder<'_> {
                         source_columns.iter().map(|column| SelectListItem::Expr(column.clone(), None)),
                     );
                 }
-                let unrounded = assignment::keeps_quotient_digits(&query);
-                let mut rows =
-                    self.bind_query(&query, SelectOptions { unrounded, ..SelectOptions::default() })?;
+                let mut rows = self.bind_query(&query, assignment::inserted_query_options(&query))?;
                 if rows.columns.len() != columns.len() + source_columns.len() {
                     return Err(SqlError::column_count(1));
                 }
@@ -297,8 +294,7 @@ impl Binder<'_> {
         table: &Arc<TableDef>,
         columns: &[usize],
     ) -> SqlResult<InsertRow> {
-        let has_subquery = |expr: &Expr| expr.contains(|part| part.subquery().is_some());
-        let may_read_row = row.iter().any(|expr| references_columns(expr) || has_subquery(expr));
+        let may_read_row = row.iter().any(|expr| references_columns(expr) || expr.has_subquery());
         let scope = may_read_row.then(|| self.default_row_scope(table)).transpose()?;
         self.bind_row_in_scope(row, table, columns, scope)
     }
@@ -435,13 +431,13 @@ impl Binder<'_> {
     }
 
     /// Binds `FROM … WHERE … ORDER BY … LIMIT …` and leaves the tables in scope. The tables at the indexes in
-    /// `changed` are read for update. With `has_side_effects`, the select list is evaluated after ORDER BY and LIMIT.
+    /// `changed` are read for update. With `sorts_first`, the select list is evaluated after ORDER BY and LIMIT.
     fn bind_dml_clauses(
         &mut self,
         rows: &RowSelectionClauses,
         changed: Vec<usize>,
         statement: &'static str,
-        has_side_effects: bool,
+        sorts_first: bool,
     ) -> SqlResult<Sql> {
         self.mode.access = TableAccess::DmlSource;
         self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
@@ -461,7 +457,7 @@ impl Binder<'_> {
         let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));
         let sql = sql!(" FROM {}{}{}", from, Sql::clause("WHERE", filter.as_ref()), order);
         let limit = self.bind_limit(rows.limit.as_ref())?;
-        if !has_side_effects || rows.order_by.is_empty() {
+        if !sorts_first || rows.order_by.is_empty() {
             return Ok(sql!("{}{}", sql, limit.clause()));
         }
         // A statement with ORDER BY has only one table. Pass its row key through the sorting subquery as a

@@ -8,6 +8,7 @@ pub(crate) mod coerce;
 pub(crate) mod collations;
 pub(crate) mod compare;
 pub(crate) mod conditional;
+mod conditions;
 pub(crate) mod fulltext;
 pub(crate) mod functions;
 mod implied_conditions;
@@ -17,6 +18,7 @@ mod operators;
 pub(crate) mod out_of_range;
 pub(crate) mod parameters;
 pub(crate) mod result_types;
+mod timestamps;
 pub(crate) mod type_rules;
 pub(crate) mod typed_expr;
 pub(crate) mod user_variables;
@@ -24,9 +26,8 @@ pub(crate) mod volatility;
 pub(crate) mod windows;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
-use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::VariableScope;
-use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Limit, Query, QueryBody};
+use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody};
 use node_sql_parser::literals::canonical_temporal_literal;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
@@ -135,7 +136,7 @@ impl Binder<'_> {
             ExprKind::Assign(name, value) => self.bind_variable_assignment(name, value),
             ExprKind::SysVar(scope, name) => self.bind_system_variable(*scope, name),
             ExprKind::Not(inner) => {
-                Ok(TypedExpr::new(sql!("(NOT {})", self.bind_condition(inner)?), ColumnType::BIGINT))
+                Ok(TypedExpr::new(sql!("(NOT {})", self.bind_tested_operand(inner)?), ColumnType::BIGINT))
             }
             ExprKind::Negate(inner) => self.bind_negate(inner),
             ExprKind::BitNot(inner) => self.bind_bit_not(inner),
@@ -151,7 +152,7 @@ impl Binder<'_> {
                     None => "NULL",
                 };
                 let not = if *not { "NOT " } else { "" };
-                Ok(boolean(sql!("({} IS {}{})", self.bind_condition(inner)?, not, test)))
+                Ok(boolean(sql!("({} IS {}{})", self.bind_tested_operand(inner)?, not, test)))
             }
             ExprKind::In(value, items, not) => self.bind_in_list(value, items, *not),
             ExprKind::InQuery(value, query, not) => self.bind_in_subquery(value, query, *not),
@@ -229,56 +230,6 @@ impl Binder<'_> {
             _ => column.stored_type.clone(),
         };
         Ok(value.with_coercibility(column_coercibility(column)))
-    }
-
-    /// Binds a WHERE or ON condition, or one of its conjuncts.
-    pub(crate) fn bind_filter(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        match &expr.kind {
-            ExprKind::Binary(BinaryOp::And, left, right) => {
-                Ok(sql!("({} AND {})", self.bind_filter(left)?, self.bind_filter(right)?))
-            }
-            // In a NOT NULL date column, IS NULL matches `0000-00-00`.
-            ExprKind::IsNull(inner, false) => {
-                let value = self.bind_expr(inner)?;
-                let never_null =
-                    value.table_column().is_some_and(|column| column.flags & flags::NOT_NULL != 0);
-                Ok(match value.ty {
-                    ColumnType::Date | ColumnType::DateTime(_) if never_null => {
-                        sql!("({} IS NULL OR {} < '0000-00-01')", value.sql(), value.sql())
-                    }
-                    _ => sql!("({} IS NULL)", value.sql()),
-                })
-            }
-            _ => {
-                let mut written = self.bind_condition(expr)?;
-                if let Some(implied) = self.implied_inner_join(expr) {
-                    written = sql!("({} AND {})", implied, written);
-                }
-                Ok(match self.implied_index_condition(expr)? {
-                    Some(implied) => sql!("({} AND {})", written, implied),
-                    None => written,
-                })
-            }
-        }
-    }
-
-    /// Binds an expression that is used as a boolean.
-    pub(crate) fn bind_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        self.expect_type(expr, ParameterType::Int);
-        match self.bind_match_condition(expr)? {
-            Some(found) => Ok(found),
-            None => Ok(self.bind_expr(expr)?.as_boolean()),
-        }
-    }
-
-    /// Binds the condition of IF or CASE. A JSON value is converted to a number before it is tested.
-    pub(crate) fn bind_branch_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        self.expect_type(expr, ParameterType::Int);
-        if let Some(found) = self.bind_match_condition(expr)? {
-            return Ok(found);
-        }
-        let value = self.bind_expr(expr)?;
-        Ok(if value.ty == ColumnType::Json { value.as_number().as_boolean() } else { value.as_boolean() })
     }
 
     /// Binds `@name := value`.
@@ -408,10 +359,12 @@ pub(crate) fn returns_at_most_one_row(query: &Query, select: bool) -> bool {
 
 fn decimal_literal(digits: &str) -> TypedExpr {
     let (integer_part, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    // Leading zeros count as one digit, so `0.5` is wider than `.5`.
+    let zeros = usize::from(integer_part.starts_with('0'));
     let integer_part = integer_part.trim_start_matches('0');
     let scale = fraction.len().min(30);
     let shown = if integer_part.is_empty() { "0" } else { integer_part };
     let text = if scale == 0 { shown.to_owned() } else { format!("{shown}.{}", &fraction[..scale]) };
-    let ty = decimal((integer_part.len() + scale).max(1) as u32, scale as u32);
+    let ty = decimal((zeros + integer_part.len() + scale) as u32, scale as u32);
     TypedExpr::literal(Value::Text(text), ty)
 }

@@ -272,6 +272,8 @@ pub(crate) struct Scope {
     pub(crate) locked_tables: Vec<String>,
     /// Whether a join is in parentheses, inside which SQLite does not expose hidden columns such as row keys.
     pub(crate) has_nested_join: bool,
+    /// The local and UTC values of the TIMESTAMP columns, once the rows have moved into a sorting subquery.
+    pub(crate) sorted_timestamps: Vec<(Sql, Sql)>,
     pub(crate) has_aggregates: bool,
     /// The position, within its clause, of the expression being bound.
     pub(crate) item_number: usize,

@@ -1,23 +1,41 @@
-//! Functions for the assignments of UPDATE and INSERT.
+//! Functions for the assignments of UPDATE and INSERT, and for the columns of recursive CTEs.
 
 use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::column_conversion::convert_silently;
+use node_sql_catalog::column_conversion::{ColumnConverter, convert_silently};
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_types::error::SqlError;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::Value;
 
 use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 
-pub(super) const HELPERS: &[(&str, ScalarFn)] =
-    &[("as_stored", as_stored), ("report_missing_default", report_missing_default)];
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
+    ("as_stored", as_stored),
+    ("store_number", store_number),
+    ("report_missing_default", report_missing_default),
+];
 
 /// `as_stored(value, column definition as JSON)` lets later assignments read a value as its column will store it.
 /// The assignment itself reports a value that does not fit.
 fn as_stored(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let column = args
-        .parsed_constant(1, |json| serde_json::from_slice::<ColumnDef>(json).map_err(SqlError::internal))?;
+    let column = args.parsed_constant(1, parse_column)?;
     let zone = ctx.session.lock().variables.zone();
     Ok(convert_silently(args.get(0).to_value(), &column, zone)?)
+}
+
+/// `store_number(value, column definition as JSON)` converts a value for a numeric column. A value that does not fit is
+/// an error in strict mode, and is otherwise adjusted with a warning.
+fn store_number(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let column = args.parsed_constant(1, parse_column)?;
+    let mut session = ctx.session.lock();
+    let (strict, zone) = (session.variables.is_strict(), session.variables.zone());
+    let warn = &mut |level, error| session.add_condition(level, &error);
+    let mut converter = ColumnConverter { strict, row: 1, zone, zero_dates: AllowedZeroDates::ALL, warn };
+    Ok(converter.convert(args.get(0).to_value(), &column)?)
+}
+
+fn parse_column(json: &[u8]) -> SqlResult<ColumnDef> {
+    serde_json::from_slice(json).map_err(SqlError::internal)
 }
 
 /// Reports that DEFAULT is assigned to the named column, which has none.

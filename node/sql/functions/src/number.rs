@@ -80,15 +80,6 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         value if value.abs() < 2_f64.powi(63) => Ok(value.into()),
         _ => Err(bigint_overflow_error()),
     }),
-    // `in_range(number, low, high, column)`: clamps a number, or fails in strict mode, as a table column
-    // would.
-    ("in_range", |args, ctx| {
-        let (number, low, high) = (args.int(0)?, args.int(1)?, args.int(2)?);
-        if (low..=high).contains(&number) || !ctx.session.lock().variables.is_strict() {
-            return Ok(Value::Int(number.clamp(low, high)));
-        }
-        Err(SqlError::out_of_range(&args.text(3)?, 1).into())
-    }),
     ("cast_int", |args, _| Ok(Value::Int(cast_integer(args, i64::MAX.into())? as i64))),
     ("cast_unsigned", |args, _| Ok(unsigned_from_bits(cast_integer(args, u64::MAX.into())? as i64))),
     // `number_text(number, digits, decimals)`: pads an integer with zeros, or formats a double with fixed

@@ -20,7 +20,7 @@ use crate::expression::type_rules::{
     TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
 };
 use crate::expression::typed_expr::TypedExpr;
-use crate::query::select::BoundQuery;
+use crate::query::select::{BoundQuery, SelectOptions};
 
 impl Binder<'_> {
     /// Binds the right-hand side of an assignment. DEFAULT means the column's default.
@@ -55,6 +55,10 @@ impl Binder<'_> {
                 self.bind_expr(value)?
             }
         };
+        // MySQL copies the stored value between columns of one type.
+        if let Some(instant) = self.timestamp_with_offset(&assigned).filter(|_| assigned.ty == *ty) {
+            return Ok(TypedExpr::new(instant, ColumnType::varchar(32)));
+        }
         if self.may_exceed_client_charset(&value.kind, ty) {
             let checked = sql!("utf8mb3_text({},{})", assigned.sql(), quote_text(&column.name));
             return Ok(assigned.with_sql(checked));
@@ -132,6 +136,8 @@ impl Binder<'_> {
         for (n, meta) in selected.columns.iter_mut().enumerate() {
             let original = TypedExpr::derived_column(&alias, n, meta);
             let name = original.sql();
+            let is_copied = types.get(n).is_some_and(|ty| **ty == original.ty);
+            let original = if is_copied { original } else { self.timestamp_without_offset(original) };
             let assigned = match types.get(n) {
                 Some(ty) => self
                     .coerce_by_source(original, is_chosen(n), !meta.org_name.is_empty(), ty)
@@ -222,7 +228,6 @@ impl TypedExpr {
             (TypeClass::Text, TypeClass::Blob) if value.needs_encoding() || is_enum_or_set(&value.ty) => {
                 Self::new(value.coerce_to(ty), ty.clone())
             }
-
             // TEXT and BLOB columns get the bytes of a BIT value; shorter string types get its decimal
             // digits.
             (_, TypeClass::Text | TypeClass::Blob) if ty.is_lob() => value.bit_as_bytes(),
@@ -241,18 +246,25 @@ impl TypedExpr {
             TypeClass::Time => self.cast(ty).sql(),
             TypeClass::Date => self.cast(&ColumnType::DateTime(0)).cast(ty).sql(),
             TypeClass::DateTime => self.cast(&ColumnType::DateTime(fsp(ty))).sql(),
-            _ => sql!(
-                "as_stored({},{})",
-                self.sql(),
-                quote_text(&serde_json::to_string(column).unwrap_or_default())
-            ),
+            _ => sql!("as_stored({},{})", self.sql(), column_argument(column)),
         }
     }
 }
 
+/// Encodes a column's definition as the argument of an SQL function.
+pub(crate) fn column_argument(column: &ColumnDef) -> Sql {
+    quote_text(&serde_json::to_string(column).unwrap_or_default()).into()
+}
+
+/// Returns the options for the query of INSERT … SELECT or CREATE TABLE … SELECT.
+pub(crate) fn inserted_query_options(query: &Query) -> SelectOptions {
+    let inserted = matches!(&query.body, QueryBody::Select(select) if !select.rollup);
+    SelectOptions { unrounded: keeps_quotient_digits(query), inserted, ..SelectOptions::default() }
+}
+
 /// Returns whether INSERT … SELECT stores all digits of a quotient. MySQL's temporary table for DISTINCT or GROUP BY
 /// rounds them, except that arithmetic on aggregates is computed afterwards.
-pub(crate) fn keeps_quotient_digits(query: &Query) -> bool {
+fn keeps_quotient_digits(query: &Query) -> bool {
     let QueryBody::Select(select) = &query.body else { return false };
     let is_rounded = |expr: &Expr| {
         let is_computed_later = matches!(expr.kind, ExprKind::Binary(..)) && has_aggregate(expr);

@@ -2,7 +2,7 @@
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{Statement, Update, UpdateTarget};
-use node_sql_parser::ast::{Assignment, ExprKind, RowSelectionClauses, TableRef};
+use node_sql_parser::ast::{Assignment, Expr, ExprKind, RowSelectionClauses, TableRef};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnMeta;
 
@@ -10,6 +10,7 @@ use super::super::binder::Binder;
 use super::super::scope::{BaseTable, ColumnOrigin, Scope, SelectAliasPriority, qualified_name};
 use super::super::sql::{Sql, sql};
 use super::row_key_meta;
+use crate::expression::aggregates::reads_rows;
 use crate::expression::volatility::{calls_stored_function, sets_last_insert_id};
 
 /// The column that an UPDATE assignment writes to.
@@ -43,12 +44,14 @@ impl Binder<'_> {
             || assignments
                 .iter()
                 .any(|it| calls_stored_function(&it.value) || sets_last_insert_id(&it.value));
-        let from = self.bind_dml_clauses(
-            rows,
-            changed.iter().map(|(at, _)| *at).collect(),
-            "UPDATE",
-            has_side_effects,
-        )?;
+        // A value must not fail because of a row that LIMIT excludes. EXPLAIN would show that as a derived table.
+        let may_fail = |value: &Expr| value.column_name().is_none() && reads_rows(value);
+        let sorts_first = has_side_effects
+            || rows.limit.is_some()
+                && self.output.explain_tables.is_none()
+                && assignments.iter().any(|it| may_fail(&it.value));
+        let from =
+            self.bind_dml_clauses(rows, changed.iter().map(|(at, _)| *at).collect(), "UPDATE", sorts_first)?;
         self.enter_clause("field list", SelectAliasPriority::No);
         let (mut list, mut metas, mut targets) = (Vec::new(), Vec::new(), Vec::new());
         for (at, base) in &changed {

@@ -330,7 +330,7 @@ fn as_blob(value: &TypedExpr) -> Sql {
 }
 
 /// Joins conditions with AND or OR. Long lists form a balanced tree, because SQLite limits expression depth.
-fn join_as_balanced_tree(mut conditions: Vec<Sql>, separator: &'static str) -> Sql {
+pub(super) fn join_as_balanced_tree(mut conditions: Vec<Sql>, separator: &'static str) -> Sql {
     if conditions.len() <= 16 {
         return Sql::join(conditions, separator);
     }

@@ -241,7 +241,9 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, call: &FunctionCall, at
         ArgType::Bytes => value.as_bytes(),
         ArgType::Integer if is_text && value.as_conditional().is_some() => value.as_bitwise_operand(),
         ArgType::Integer if value.numeric_value_differs_from_text() => value.as_number().sql(),
-        ArgType::Integer if value.has_own_integer() => value.as_bitwise_operand(),
+        ArgType::Integer if value.has_own_integer() || value.has_hidden_digits() => {
+            value.as_bitwise_operand()
+        }
         ArgType::Integer if is_text => {
             sql!("to_bits({})", value.sql())
         }
@@ -329,6 +331,7 @@ impl Binder<'_> {
             let value = self.bind_expr(arg)?;
             let is_plain_number = type_class(&value.ty).is_number()
                 && !value.has_own_integer()
+                && !value.has_hidden_digits()
                 && !matches!(value.ty, ColumnType::Bit(_));
             let needs_integer = call.database.is_none() && is_integer_argument(&call.name, position);
             if !needs_integer || is_plain_number || value.is_null_literal() {
@@ -482,9 +485,11 @@ impl Binder<'_> {
         self.output.accesses.record_function_call(&database, &call.name);
         let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
         let list = Sql::join(list, ",");
-        let sql = match node_sql_parser::parse_characteristics(&found.routine.characteristics)?.deterministic
-            == Some(true)
-        {
+        let is_deterministic = node_sql_parser::parse_characteristics(&found.routine.characteristics)?
+            .deterministic
+            == Some(true);
+        self.volatility.deterministic_calls += usize::from(is_deterministic);
+        let sql = match is_deterministic {
             // MySQL reuses the result of a DETERMINISTIC function only in conditions.
             true if matches!(self.scope().clause, "where clause" | "on clause" | "having clause") => {
                 sql!("call_deterministic_function({})", list)

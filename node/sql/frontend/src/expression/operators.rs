@@ -1,4 +1,4 @@
-//! Binding of arithmetic, bitwise and logical operators.
+//! Binding of arithmetic and bitwise operators.
 
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_parser::print::operator_symbol;
@@ -8,7 +8,6 @@ use node_sql_types::types::{ColumnType, IntKind, Value};
 
 use super::super::binder::Binder;
 use super::super::sql::{Sql, sql};
-use super::result_types::is_constant;
 use super::type_rules::{
     TypeClass, arithmetic_result_type, decimal, double_with_scale, fixed_scale, max_char_length,
     operand_precision_and_scale, type_class,
@@ -133,34 +132,12 @@ impl Binder<'_> {
         Ok(TypedExpr::new(sql, ty).with_scale_of(&[positive]))
     }
 
-    fn is_always_true(&self, condition: &Expr, sql: &Sql) -> bool {
-        !condition.contains(|part| !is_constant(part, &[]))
-            && !sql.is_volatile()
-            && self.evaluate_constant(sql) == Some(Value::Int(1))
-    }
-
     pub(super) fn bind_binary_op(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> SqlResult<TypedExpr> {
         if op.is_comparison() {
             return self.bind_comparison(op, left, right);
         }
         if op.is_logical() {
-            let was_valid = self.output.invalid_number.is_none();
-            let (l, r) = (self.bind_condition(left)?, self.bind_condition(right)?);
-            if was_valid
-                && self.output.invalid_number.is_some()
-                && op == BinaryOp::Or
-                && (self.is_always_true(left, &l) || self.is_always_true(right, &r))
-            {
-                // MySQL removes the other operand of an optional filter, as in `'all' = 'all' OR id = 'all'`.
-                self.output.invalid_number = None;
-                return Ok(TypedExpr::new(Sql::from(1), ColumnType::BIGINT));
-            }
-            let sql = match op {
-                BinaryOp::And => sql!("({} AND {})", l, r),
-                BinaryOp::Or => sql!("({} OR {})", l, r),
-                _ => sql!("((NOT {}) <> (NOT {}))", l, r),
-            };
-            return Ok(TypedExpr::new(sql, ColumnType::BIGINT));
+            return self.bind_logical_op(op, left, right);
         }
         let (l, r) = (self.bind_expr(left)?, self.bind_expr(right)?);
         match op {

@@ -22,11 +22,17 @@ pub(crate) struct Volatility {
     pub(crate) calls: usize,
     /// The number of calls of volatile built-in functions, for which MySQL repeats even an uncorrelated subquery.
     pub(crate) builtin_calls: usize,
+    /// The number of calls of DETERMINISTIC stored functions, whose results an index lookup may use.
+    pub(super) deterministic_calls: usize,
     /// The number of slots allocated for saved values.
     slots: usize,
 }
 
 impl Volatility {
+    pub(super) fn nondeterministic_calls(&self) -> usize {
+        self.calls.saturating_sub(self.deterministic_calls)
+    }
+
     pub(super) fn new_slot(&mut self) -> usize {
         self.slots += 1;
         self.slots

@@ -6,15 +6,16 @@ use node_sql_parser::ast::{
     Cte, JoinKind, QualifiedName, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, flags};
+use node_sql_types::types::{ColumnMeta, ColumnType, flags};
 
 use super::select::{
     BoundQuery, ColumnDependencies, RecursiveMember, SelectContext, SelectOptions, as_simple_select,
 };
 use crate::binder::{Binder, BoundCte};
 use crate::ddl::columns::apply_column_names;
+use crate::dml::assignment::column_argument;
 use crate::expression::aggregates::has_aggregate_or_window;
-use crate::expression::type_rules::{TypeClass, decimal, max_char_length, type_class};
+use crate::expression::type_rules::{TypeClass, max_char_length, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
@@ -262,29 +263,22 @@ impl TypedExpr {
     /// Coerces a recursive member's value to the column type set by the anchor, checking its length or range.
     pub(crate) fn coerce_to_anchor_column(&self, column: &ColumnMeta) -> Sql {
         let (from, to) = (type_class(&self.ty), type_class(&column.ty));
+        let definition = || ColumnDef::new(&column.name, column.ty.clone());
+        let assigned = || self.clone().coerce_for_assignment(&column.ty);
         let sql = match to {
-            _ if from == to || from == TypeClass::Null => self.coerce_to(&column.ty),
-            TypeClass::Null => sql!("in_length({},0,{})", self.as_string(), quote_text(&column.name)),
-            TypeClass::Text | TypeClass::Blob => self.coerce_to(&column.ty),
-            _ => {
-                // Wide types do not clamp the value. The range of an integer is checked below.
-                let ty = match column.ty {
-                    ColumnType::Int { kind, .. } if kind != IntKind::Big => ColumnType::BIGINT,
-                    ColumnType::Decimal { scale, .. } => decimal(65, scale.into()),
-                    _ => column.ty.clone(),
-                };
-                self.clone().coerce_for_assignment(&ty).as_stored_in_column(&ColumnDef::new(&column.name, ty))
+            _ if from == TypeClass::Null || self.ty == column.ty => self.coerce_to(&column.ty),
+            _ if matches!(column.ty, ColumnType::Int { .. } | ColumnType::Decimal { .. }) => {
+                sql!("store_number({},{})", assigned().sql(), column_argument(&definition()))
             }
+            TypeClass::Null => sql!("in_length({},0,{})", self.as_string(), quote_text(&column.name)),
+            _ if from == to || matches!(to, TypeClass::Text | TypeClass::Blob) => self.coerce_to(&column.ty),
+            _ => assigned().as_stored_in_column(&definition()),
         };
         match column.ty {
             ColumnType::Char { length, .. } | ColumnType::VarChar { length, .. }
                 if max_char_length(&self.ty) > length =>
             {
                 sql!("in_length({},{},{})", sql, length, quote_text(&column.name))
-            }
-            ColumnType::Int { kind, unsigned, .. } if kind != IntKind::Big && self.ty != column.ty => {
-                let (low, high) = kind.range(unsigned);
-                sql!("in_range({},{},{},{})", sql, low, high, quote_text(&column.name))
             }
             _ => sql,
         }

@@ -120,10 +120,7 @@ impl Binder<'_> {
         for term in terms {
             let value = self.bind_expr(term)?;
             // Two subqueries are never considered the same expression.
-            if !value.is_literal()
-                && !value.is_parameter()
-                && !term.contains(|part| part.subquery().is_some())
-            {
+            if !value.is_literal() && !value.is_parameter() && !term.has_subquery() {
                 self.scope_mut().group_expressions.push(value.sql());
             }
         }

@@ -47,6 +47,8 @@ pub(crate) struct BoundQuery {
 pub(crate) struct SelectOptions {
     /// Return decimals with all their internal digits, without rounding them for display.
     pub(crate) unrounded: bool,
+    /// The rows are inserted, so return the TIMESTAMP columns of tables with an offset if they could be ambiguous.
+    pub(crate) inserted: bool,
     /// Also select the row keys of the base tables, for DML through a view.
     pub(crate) expose_bases: bool,
     /// Ignore the WHERE clause.
@@ -555,6 +557,11 @@ impl Binder<'_> {
             columns[n].is_constant = is_merged && is_constant(value) || is_one_distinct_row;
             let sql = match context.recursion.and_then(|recursion| recursion.columns.get(n)) {
                 Some(column) => value.coerce_to_anchor_column(column),
+                None if context.options.inserted
+                    && let Some(instant) = self.timestamp_with_offset(value) =>
+                {
+                    instant
+                }
                 None if exact => value.unrounded().sql(),
                 None if is_merged && value.has_hidden_digits() => {
                     columns[n].is_unrounded = true;
@@ -600,12 +607,18 @@ impl Binder<'_> {
     pub(crate) fn wrap_in_ordered_subquery(&mut self, read: &Sql, rows: &LimitClause) -> Sql {
         let alias = self.new_alias("o");
         let mut list = Vec::new();
-        for table in &mut self.scope_mut().tables {
-            for column in &mut table.columns {
-                let name = format!("k{}", list.len());
-                list.push(sql!("{} AS {}", &column.sql, &name));
+        let mut select = |value: &Sql| {
+            list.push(sql!("{} AS k{}", value, list.len()));
+            sql!("{}.k{}", &alias, list.len() - 1)
+        };
+        for table in 0..self.scope().tables.len() {
+            for position in 0..self.scope().tables[table].columns.len() {
+                let utc = self.utc_column(&self.scope().tables[table].column(position));
+                let scope = self.scope_mut();
+                let column = &mut scope.tables[table].columns[position];
                 // Mark the column as computed, so that every comparison states its collation explicitly.
-                (column.sql, column.source) = (sql!("{}.{}", &alias, name), ColumnOrigin::Computed);
+                (column.sql, column.source) = (select(&column.sql), ColumnOrigin::Computed);
+                scope.sorted_timestamps.extend(utc.map(|utc| (column.sql.clone(), select(&utc))));
             }
         }
         // An OFFSET prevents SQLite from flattening the subquery.

@@ -115,9 +115,8 @@ impl Binder<'_> {
         not: bool,
         outer_conditions: &[&Expr],
     ) -> SqlResult<Option<ExprKind>> {
-        let select = plain_select(query).filter(|select| {
-            query.limit.is_none() && !select.exprs().any(|it| it.contains(|part| part.subquery().is_some()))
-        });
+        let select = plain_select(query)
+            .filter(|select| query.limit.is_none() && !select.exprs().any(Expr::has_subquery));
         let (Some(select @ Select { from: Some(from), .. }), Some((table, column))) =
             (select, self.find_column_ref(outer))
         else {

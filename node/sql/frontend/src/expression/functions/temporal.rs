@@ -1,12 +1,10 @@
 //! Date and time functions that need custom binding.
 
-use node_sql_catalog::plan::utc_column_name;
 use node_sql_functions::{MaxResultLength, max_formatted_length};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall, Interval};
 use node_sql_parser::literals::fraction_digits;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
-use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
 use super::{SpecialCaseFunction, argument_count_error, is_builtin, special_case_function};
@@ -15,7 +13,7 @@ use crate::expression::compare::is_date;
 use crate::expression::conditional::has_cast_parameter;
 use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
-use crate::sql::{Sql, quote_identifier, quote_text, sql};
+use crate::sql::{Sql, quote_text, sql};
 
 pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
@@ -315,27 +313,6 @@ impl Binder<'_> {
         ))
     }
 
-    /// Returns the UTC value of a TIMESTAMP column if its local value can be ambiguous, because the session's time
-    /// zone may repeat an hour.
-    pub(crate) fn utc_column(&self, value: &TypedExpr) -> Option<Sql> {
-        let is_ambiguous = matches!(
-            (&value.ty, self.ctx.session.variables.zone()),
-            (ColumnType::Timestamp(_), SqlTimeZone::Named(_))
-        );
-        if !is_ambiguous || !value.is_table_column() || self.scope().has_nested_join {
-            return None;
-        }
-        self.scope().tables.iter().filter(|it| it.partitions.is_empty()).find_map(|scope_table| {
-            let table = scope_table.stored_table()?;
-            let column = scope_table.columns.iter().find(|column| column.sql == value.sql())?;
-            Some(sql!(
-                "{}.{}",
-                &scope_table.sql,
-                quote_identifier(&utc_column_name(table.column(&column.name)?))
-            ))
-        })
-    }
-
     /// Binds the operand of `CAST(x AT TIME ZONE zone AS DATETIME)`.
     fn bind_at_time_zone(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_args(call)?;
@@ -427,7 +404,10 @@ impl Binder<'_> {
             matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob) && !amount.is_literal();
         if amount.numeric_value_differs_from_text() && !unit.contains('_') {
             amount = amount.as_number();
-        } else if amount.has_own_integer() && !unit.contains('_') && unit != "SECOND" {
+        } else if (amount.has_own_integer() || type_class(&amount.ty) == TypeClass::Decimal)
+            && !unit.contains('_')
+            && unit != "SECOND"
+        {
             amount = TypedExpr::new(amount.as_bitwise_operand(), ColumnType::BIGINT);
         } else if matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob)
             && !unit.contains('_')
