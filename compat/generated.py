@@ -254,7 +254,7 @@ def judge(records: Iterable[Record]) -> tuple[int, Counter[tuple[str, str]], lis
         if "alike" in record:
             alike += record["alike"]
             continue
-        kind, why = explained.why("", record["sql"], record["found"])
+        kind, why = explained.why("", record["sql"], record["found"], (record["mysql"], record["borealis"]))
         if kind == "unexplained":
             unknown[cause(record)].append(record)
         else:

@@ -193,7 +193,8 @@ class BindingPlayer(generated.Player):
             sql = str(statement)
             # The causes that are known for literals do not explain a difference that needs a parameter.
             is_bound = bool(MARKER.search(sql))
-            kind, _ = (self.explained_when_bound if is_bound else self.explained).why("", sql, found)
+            explained = self.explained_when_bound if is_bound else self.explained
+            kind, _ = explained.why("", sql, self.differs(sql, table) or found, generated.only(*self.answers))
             return MYSQL_SPECIFIC if kind == "about the server" else OTHER_RESULT + WITH_LITERALS * (not is_bound)
         if verdict == OTHER_ERROR and self.classify(with_literals(str(statement)), table) != IDENTICAL:
             return OTHER_ERROR + WITH_LITERALS

@@ -275,14 +275,15 @@ class Explained:
             answers = re.sub(r"\(\d{4}[^)]*\)(\([^)]*\))?", "0000", entry.get("answer", "")).split("|")
             if "file" in entry and "sql" not in entry and not all(re.search(r"\d{4}", answer) for answer in answers):
                 raise SystemExit(f"differences.toml: this entry needs `sql` or error codes: {entry['why']}")
-        parts = ("file", "sql", "answer")
+        parts = ("file", "sql", "answer", "mysql", "borealis")
         self.entries = [
             (entry["kind"], entry["why"], [pattern(entry.get(part, "")) for part in parts]) for entry in entries
         ]
 
-    def why(self, file: str, sql: str, found: str) -> tuple[str, str]:
+    def why(self, file: str, sql: str, found: str, rows: tuple[str, str] = ("", "")) -> tuple[str, str]:
+        """`rows` has the rows that only MySQL returns, and those that only Borealis returns."""
         for kind, why, patterns in self.entries:
-            if all(one.search(text) for one, text in zip(patterns, (file, sql, found), strict=True)):
+            if all(one.search(text) for one, text in zip(patterns, (file, sql, found, *rows), strict=True)):
                 return kind, why
         return "unexplained", found
 
