@@ -64,7 +64,15 @@ pub(super) fn overriding_collation(operands: &[impl Borrow<TypedExpr>]) -> Optio
 /// Converts the operands of an operation in which each of them may decide the character set.
 pub(super) fn unify_charsets(operands: &mut [TypedExpr]) {
     match overriding_collation(operands) {
-        Some(collation) => decode_all(operands, collation),
+        Some(collation) => {
+            // A decoded string must not conflict with a literal of another collation.
+            let lowest = operands
+                .iter()
+                .map(|operand| operand.coercibility)
+                .filter(|own| *own != Coercibility::None)
+                .min();
+            decode_all(operands, collation, lowest.unwrap_or(Coercibility::Coercible));
+        }
         None if operands.iter().any(TypedExpr::is_binary_string) => encode_all(operands),
         None => {}
     }
@@ -75,13 +83,17 @@ pub(super) fn unify_charsets(operands: &mut [TypedExpr]) {
 pub(super) fn adopt_charset(operands: &mut [TypedExpr], subject: usize, default: Collation) {
     match operands[subject].is_binary_string() {
         true => encode_all(operands),
-        false => decode_all(operands, operands[subject].ty.text_collation().unwrap_or(default)),
+        false => decode_all(
+            operands,
+            operands[subject].ty.text_collation().unwrap_or(default),
+            Coercibility::Coercible,
+        ),
     }
 }
 
-fn decode_all(operands: &mut [TypedExpr], collation: Collation) {
+fn decode_all(operands: &mut [TypedExpr], collation: Collation, coercibility: Coercibility) {
     for operand in operands.iter_mut().filter(|operand| operand.is_binary_string()) {
-        *operand = operand.decode(collation);
+        *operand = operand.decode(collation).with_coercibility(coercibility);
     }
 }
 

@@ -9,7 +9,7 @@ use node_sql_types::types::{ColumnType, LobKind, Value};
 
 use super::{SpecialCaseFunction, build_call_sql, special_case_function};
 use crate::binder::Binder;
-use crate::expression::binary_strings::{adopt_charset, unify_charsets};
+use crate::expression::binary_strings::{adopt_charset, overriding_collation, unify_charsets};
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
@@ -289,9 +289,11 @@ impl Binder<'_> {
     pub(crate) fn regexp_case_flag(&self, args: &[TypedExpr], name: &str) -> SqlResult<&'static str> {
         let text = |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Text;
         let collation = self.require_common_collation(args, name, true)?;
-        let binary = any_binary(args);
-        // MySQL allows the mix for BLOB and BINARY.
-        if args.iter().any(|arg| matches!(arg.ty, ColumnType::VarBinary(_))) && args.iter().any(text) {
+        let binary = any_binary(args) && overriding_collation(args).is_none();
+        // MySQL allows the mix for BLOB, BINARY and binary parameters.
+        let is_varbinary =
+            |arg: &TypedExpr| matches!(arg.ty, ColumnType::VarBinary(_)) && !arg.is_parameter();
+        if args.iter().any(is_varbinary) && args.iter().any(text) {
             let charset_collation = collation.name();
             return Err(SqlError::character_set_mismatch(charset_collation, name));
         }
