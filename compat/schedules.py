@@ -129,6 +129,7 @@ class Runner:
 
     def __init__(self, writers: Sequence[Login]) -> None:
         self.admin, *self.sessions = (Server(writers[n % len(writers)]).connect(None, 120) for n in range(4))
+        self.analyzed = set[str]()
         for session in self.sessions:
             session.query(f"SET innodb_lock_wait_timeout = {2 * STEP_TIMEOUT_SECONDS}")
         for number, addition in enumerate(SCHEMAS):
@@ -150,6 +151,10 @@ class Runner:
             "COMMIT",
         ):
             self.admin.query(sql)
+        if schedule.database not in self.analyzed:
+            # Otherwise MySQL's choice of index would change whenever InnoDB first computes the statistics.
+            self.admin.query("ANALYZE TABLE p, t")
+            self.analyzed.add(schedule.database)
 
     def settle(self, running: dict[int, str]) -> list[Event]:
         """Collects results until all running statements wait for locks, without a deadlock among them."""

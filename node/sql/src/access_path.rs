@@ -260,11 +260,11 @@ pub(crate) fn choose_access_plan(
     // A plain read locks too at SERIALIZABLE, and on a small table the index costs it nothing.
     let is_locking = access != TableAccess::Snapshot || is_small;
     let is_known_small = is_small && statistics.rows() > 0;
-    // On a small table, MySQL's UPDATE and DELETE sort the rows rather than read an index only for its order.
-    let sorts_rows = is_known_small && is_dml_target;
-    let may_stop_early = has_limit && access != TableAccess::Snapshot && !order.is_empty() && !sorts_rows;
+    // On a small table, MySQL's UPDATE and DELETE prefer any range to an index that only gives the order.
+    let prefers_range = is_known_small && is_dml_target;
+    let may_stop_early = has_limit && access != TableAccess::Snapshot && !order.is_empty();
     // On a small table, MySQL's SELECT prefers an index that gives the order to a wide range of another index.
-    let prefers_order = may_stop_early && is_known_small;
+    let prefers_order = may_stop_early && is_known_small && !prefers_range;
     if prefers_order && let Some(plan) = planner.plan_index_dive() {
         return plan;
     }
@@ -272,7 +272,7 @@ pub(crate) fn choose_access_plan(
         let is_primary = it.index == 0 && table.primary().is_some();
         let is_narrow = it.equal.iter().any(|&at| is_primary || !constraints[at].is_in)
             || is_primary && it.low.is_some() && it.high.is_some();
-        (prefers_order && !is_narrow && !it.ordered || sorts_rows && !it.narrows(), it.cost)
+        (prefers_order && !is_narrow && !it.ordered || prefers_range && !it.narrows(), it.cost)
     };
     let avoids_full_scan = is_locking && !best.narrows();
 
@@ -295,7 +295,7 @@ pub(crate) fn choose_access_plan(
         let helps = counts_rows
             || candidate.loose.is_some()
             || narrows
-            || candidate.ordered && !order.is_empty() && !sorts_rows;
+            || candidate.ordered && !order.is_empty() && (has_limit || !prefers_range);
         if helps && rank(&candidate) < rank(&best) {
             best = candidate;
         }

@@ -32,6 +32,19 @@ fn limit_with_an_unindexed_filter_locks_no_later_rows() {
 }
 
 #[test]
+fn limited_change_of_a_small_table_reads_the_index_that_gives_its_order() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE job (id INT PRIMARY KEY, priority INT, state INT, KEY (priority))");
+    a.run("INSERT INTO job VALUES (1, 2, 0), (2, 2, 0), (3, 1, 0), (4, 3, 0); ANALYZE TABLE job");
+    for change in ["UPDATE job SET state = 1", "DELETE FROM job"] {
+        a.run(&format!("BEGIN; {change} WHERE state = 0 ORDER BY priority LIMIT 1"));
+        assert_eq!(unlocked_jobs(&mut b), "1 2 4", "{change}");
+        a.run("ROLLBACK");
+    }
+}
+
+#[test]
 fn locking_read_uses_an_index_that_excludes_few_rows() {
     let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
