@@ -130,9 +130,7 @@ impl Binder<'_> {
     ) -> SqlResult<TypedExpr> {
         match (&left.kind, &right.kind) {
             (ExprKind::Row(l), ExprKind::Row(r)) if l.len() == r.len() => {
-                return self.compare_rows(op, l.len(), &mut |binder, op, at| {
-                    binder.bind_comparison(op, &l[at], &r[at]).map(|test| test.sql())
-                });
+                return self.bind_row_comparison(op, l, r);
             }
             (ExprKind::Row(_) | ExprKind::Subquery(_), ExprKind::Row(_) | ExprKind::Subquery(_))
                 if may_be_row_valued(left) || may_be_row_valued(right) =>
@@ -142,6 +140,11 @@ impl Binder<'_> {
             (ExprKind::Row(items), _) => return Err(SqlError::operand_columns(items.len())),
             _ => {}
         }
+        let (one, other) = self.bind_compared_scalars(left, right)?;
+        self.compare_values(op, &one, &other)
+    }
+
+    fn bind_compared_scalars(&mut self, left: &Expr, right: &Expr) -> SqlResult<(TypedExpr, TypedExpr)> {
         let mut operands = [self.bind_expr(left)?, self.bind_expr(right)?];
         booleans_as_json(&mut operands, [left, right]);
         let [mut one, mut other] = operands;
@@ -152,8 +155,7 @@ impl Binder<'_> {
             other = other.into_search_value(&one);
         }
         let (one, other) = self.fold_date_operands(one, other);
-        let (one, other) = self.truncate_string_to_date([left, right], one, other);
-        self.compare_values(op, &one, &other)
+        Ok(self.truncate_string_to_date([left, right], one, other))
     }
 
     /// Builds `left op right` for two bound scalars, after checking their collations.

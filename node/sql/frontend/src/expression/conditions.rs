@@ -24,6 +24,11 @@ struct Conjunct<'e> {
     depends_on_order: bool,
 }
 
+/// Keeps SQLite from evaluating the right operand of AND or OR if the left one decides.
+pub(super) fn evaluate_only_if_needed(operand: &Sql) -> Sql {
+    sql!("CASE WHEN (SELECT 1) THEN {} END", operand)
+}
+
 impl Binder<'_> {
     /// Binds a WHERE or ON condition.
     pub(crate) fn bind_filter(&mut self, expr: &Expr) -> SqlResult<Sql> {
@@ -45,7 +50,7 @@ impl Binder<'_> {
         let Some(last) = last.filter(|_| self.scope().clause == "where clause") else {
             return conjuncts.into_iter().map(|conjunct| conjunct.sql).collect();
         };
-        let rows = self.row_dependency_arguments(self.scopes.len().saturating_sub(1)..self.scopes.len());
+        let rows = self.current_row_arguments();
         let first_subquery = conjuncts.iter().position(|conjunct| conjunct.expr.has_subquery());
         let order = |(at, conjunct): (usize, Conjunct<'_>)| match conjunct.expr.kind {
             // SQLite tests the conjuncts with correlated subqueries last.
@@ -143,10 +148,10 @@ impl Binder<'_> {
         }
         // In a filter, the dummy subquery would hide the operand from the indexes.
         let needs_order = !is_filter || self.volatility.calls > earlier_calls && left.has_subquery();
-        let guarded = if needs_order { sql!("CASE WHEN (SELECT 1) THEN {} END", &r) } else { r.clone() };
+        let guard = |operand| if needs_order { evaluate_only_if_needed(&operand) } else { operand };
         let sql = match op {
-            BinaryOp::And => sql!("({} AND {})", l, guarded),
-            BinaryOp::Or => sql!("({} OR {})", l, guarded),
+            BinaryOp::And => sql!("({} AND {})", l, guard(r)),
+            BinaryOp::Or => sql!("({} OR {})", l, guard(r)),
             _ => sql!("((NOT {}) <> (NOT {}))", l, r),
         };
         Ok(TypedExpr::new(sql, ColumnType::BIGINT))

@@ -124,13 +124,14 @@ impl Binder<'_> {
     /// Makes SQLite evaluate a call in a condition for each joined row, instead of once for an index lookup.
     pub(super) fn call_for_each_row(&self, call: Sql) -> Sql {
         match self.scope().clause {
-            "where clause" => sql!(
-                "last_of(1{},{})",
-                self.row_dependency_arguments(self.scopes.len().saturating_sub(1)..self.scopes.len()),
-                call
-            ),
+            "where clause" => sql!("last_of(1{},{})", self.current_row_arguments(), call),
             _ => call,
         }
+    }
+
+    /// Returns the arguments that make a call depend on the rows of the innermost query.
+    pub(super) fn current_row_arguments(&self) -> Sql {
+        self.row_dependency_arguments(self.scopes.len().saturating_sub(1)..self.scopes.len())
     }
 
     /// Builds an expression that may reorder its operands, but evaluates the volatile ones from left to right.

@@ -4,7 +4,9 @@ use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
+use super::in_predicates::may_be_row_valued;
 use crate::binder::Binder;
+use crate::expression::conditions::evaluate_only_if_needed;
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, sql};
@@ -21,6 +23,28 @@ pub(super) fn row_elements(value: &Expr) -> &[Expr] {
 }
 
 impl<'a> Binder<'a> {
+    /// Binds the comparison of two row constructors of equal width.
+    pub(super) fn bind_row_comparison(
+        &mut self,
+        op: BinaryOp,
+        left: &[Expr],
+        right: &[Expr],
+    ) -> SqlResult<TypedExpr> {
+        // An inequality compares a column several times. Its volatile operands must be bound, and evaluated, only once.
+        let mut scalars = vec![None; left.len()];
+        self.compare_rows(op, left.len(), &mut |binder, op, at| {
+            let (left, right) = (&left[at], &right[at]);
+            if may_be_row_valued(left) || may_be_row_valued(right) {
+                return Ok(binder.bind_comparison(op, left, right)?.sql());
+            }
+            let (one, other) = match &mut scalars[at] {
+                Some(bound) => bound,
+                unbound => unbound.insert(binder.bind_compared_scalars(left, right)?),
+            };
+            Ok(binder.compare_values(op, one, other)?.sql())
+        })
+    }
+
     /// Binds a row comparison in which one or both operands are subqueries.
     pub(super) fn bind_row_subquery_comparison(
         &mut self,
@@ -62,6 +86,14 @@ impl<'a> Binder<'a> {
             BinaryOp::GreaterEqual => BinaryOp::Greater,
             other => other,
         };
+        // MySQL stops at the first column that decides. In a filter, SQLite does so too.
+        let is_filter = matches!(self.scope().clause, "where clause" | "on clause");
+        let join = |operands: Vec<Sql>, connective| {
+            let guard = |(at, sql): (usize, Sql)| {
+                if at > 0 && !is_filter && sql.is_volatile() { evaluate_only_if_needed(&sql) } else { sql }
+            };
+            sql!("({})", Sql::join(operands.into_iter().enumerate().map(guard), connective))
+        };
         let mut parts = Vec::new();
         for at in 0..width {
             if matches!(op, BinaryOp::Equal | BinaryOp::NullSafeEqual | BinaryOp::NotEqual) {
@@ -74,11 +106,11 @@ impl<'a> Binder<'a> {
                 terms.push(compare(self, BinaryOp::Equal, before)?);
             }
             terms.push(compare(self, if at + 1 == width { op } else { strict }, at)?);
-            parts.push(sql!("({})", Sql::join(terms, " AND ")));
+            parts.push(join(terms, " AND "));
         }
         let connective =
             if matches!(op, BinaryOp::Equal | BinaryOp::NullSafeEqual) { " AND " } else { " OR " };
-        Ok(TypedExpr::new(sql!("({})", Sql::join(parts, connective)), ColumnType::BIGINT))
+        Ok(TypedExpr::new(join(parts, connective), ColumnType::BIGINT))
     }
 
     /// For `(a, b) IN ((…), …)`: converts a value in the list to an integer or a string, to match the type of
