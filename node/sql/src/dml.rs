@@ -26,8 +26,8 @@ use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_vers
 use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
-use node_sql_types::temporal::{AllowedZeroDates, DateTime, format_timestamp_in_zone};
-use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::temporal::{AllowedZeroDates, DateTime};
+use node_sql_types::time_zone::{SqlTimeZone, unambiguous_timestamp};
 use node_sql_types::types::{ColumnType, Value};
 
 use crate::connection::{BindValues, QueryEngine};
@@ -494,7 +494,7 @@ impl<'a> DmlExecutor<'a> {
     }
 }
 
-/// Converts the TIMESTAMP columns of a stored row to the session's time zone.
+/// Converts the TIMESTAMP columns of a stored row to the session's time zone, as [`unambiguous_timestamp`] does.
 pub(crate) fn row_in_time_zone<'r>(
     table: &TableDef,
     row: &'r [Value],
@@ -507,7 +507,7 @@ pub(crate) fn row_in_time_zone<'r>(
     let mut row = row.to_vec();
     for (column, value) in table.columns.iter().zip(&mut row).filter(|(column, _)| is_timestamp(column)) {
         if let Value::Text(text) = value {
-            *text = format_timestamp_in_zone(text, column.ty.decimals(), zone);
+            *text = unambiguous_timestamp(text, column.ty.decimals(), zone);
         }
     }
     Cow::Owned(row)

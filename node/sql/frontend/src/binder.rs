@@ -455,11 +455,11 @@ impl<'a> Binder<'a> {
         // A stored program's variable takes precedence over a column with the same name.
         if let Some(local) = self.find_local_variable(qualifier, name) {
             self.record_trigger_column(&local.name, Privileges::SELECT);
-            let value = TypedExpr::new(
-                Sql::from_bind(BindParameterSource::Local(local.slot)),
-                local.column.ty.clone(),
-            );
-            return Ok(value.with_coercibility(Coercibility::Implicit));
+            let (source, ty) = (BindParameterSource::Local(local.slot), local.column.ty.clone());
+            return Ok(match qualifier {
+                [] => TypedExpr::new(Sql::from_bind(source), ty).with_coercibility(Coercibility::Implicit),
+                _ => TypedExpr::row_column(source, ty),
+            });
         }
 
         for at in (0..self.scopes.len()).rev() {

@@ -21,7 +21,7 @@ impl Binder<'_> {
             self.expect_context(expr, ParameterContext::TextOrBytes);
         }
         let value = self.bind_expr(expr)?;
-        let value = self.coerce_assigned(value, expr, ty);
+        let value = self.copy_timestamp(&value, ty).unwrap_or_else(|| self.coerce_assigned(value, expr, ty));
         self.scopes.pop();
         Ok(self.finish_query(&sql!("SELECT {}", value.sql()), vec![ColumnMeta::expression("", value.ty)]))
     }

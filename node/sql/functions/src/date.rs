@@ -14,7 +14,7 @@ use node_sql_types::temporal::{
     format_time, pad_date_number, parse_datetime, parse_datetime_prefix, parse_invalid_date, parse_time,
     parse_time_prefix, parse_zero_date,
 };
-use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset, stored_timestamp};
 use node_sql_types::types::Value;
 
 use super::clock::{local_now, session_locale_names, session_zone};
@@ -179,6 +179,12 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             return warn_overflow(ctx);
         }
         Ok(at.format(digits).into())
+    }),
+    ("timestamp_to_local", |args, ctx| {
+        Ok(apply_utc_offset(args.text(0)?, || session_zone(ctx)).into_owned().into())
+    }),
+    ("timestamp_to_utc", |args, ctx| {
+        Ok(stored_timestamp(&args.text(0)?, precision_arg(args, 1), session_zone(ctx)).into())
     }),
     ("to_time", |args, ctx| time_value(ctx, read_time(args, 0, ctx)?, precision_arg(args, 1))),
     ("unix_timestamp", unix_timestamp),

@@ -168,6 +168,25 @@ pub fn apply_utc_offset(text: Cow<'_, str>, session_zone: impl FnOnce() -> SqlTi
     }
 }
 
+/// Formats a stored TIMESTAMP for an expression that may copy it: as a local time, or with a UTC offset if that local
+/// time means another instant.
+pub fn unambiguous_timestamp(stored: &str, fsp: u8, zone: SqlTimeZone) -> String {
+    let Some(utc) = parse_datetime(stored) else { return stored.to_owned() };
+    let local = zone.utc_to_local(utc);
+    if zone.local_to_utc(local) == utc { local.format(fsp) } else { format!("{stored}+00:00") }
+}
+
+/// Reverses [`unambiguous_timestamp`].
+pub fn stored_timestamp(text: &str, fsp: u8, zone: SqlTimeZone) -> String {
+    let instant = parse_with_offset(text).map(|(utc, _)| utc);
+    let utc = instant.or_else(|| parse_datetime(text).map(|local| zone.local_to_utc(local)));
+    utc.map_or_else(|| text.to_owned(), |utc| utc.format(fsp))
+}
+
+pub fn has_utc_offset(text: &str) -> bool {
+    parse_with_offset(text).is_some()
+}
+
 /// Parses a datetime with a UTC offset. Returns it in UTC, with its number of fractional digits.
 fn parse_with_offset(text: &str) -> Option<(DateTime, u8)> {
     let (datetime, offset) = text.split_at_checked(text.len().checked_sub(6)?)?;

@@ -7,7 +7,7 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
-use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset, has_utc_offset, unambiguous_timestamp};
 use node_sql_types::types::{ColumnType, Value};
 
 use crate::accounts::AccountName;
@@ -253,13 +253,29 @@ pub struct CompiledRoutine {
     pub program: StoredProgram,
 }
 
+/// Applies the UTC offset of a string for a variable or function result, which holds a local time.
+fn to_local_time(value: Value, ty: &ColumnType, context: &SessionContext) -> Value {
+    match (value, ty) {
+        (Value::Text(text), ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_)) => {
+            let zone = || context.session.lock().variables.zone();
+            Value::Text(apply_utc_offset(text.into(), zone).into_owned())
+        }
+        (value, _) => value,
+    }
+}
+
 impl CompiledRoutine {
     /// Converts a function's result to its declared return type.
     pub fn convert_return_value(&self, value: Value, context: &SessionContext) -> SqlResult<Value> {
         match &self.routine.returns {
             Some(ty) => {
                 let column = ColumnDef::new(format!("{}()", self.routine.name), ty.clone());
-                StoredProgram::convert_to_column(value, &column, self.program.sql_mode, context)
+                StoredProgram::convert_to_column(
+                    to_local_time(value, ty, context),
+                    &column,
+                    self.program.sql_mode,
+                    context,
+                )
             }
             None => Ok(value),
         }
@@ -276,7 +292,16 @@ impl StoredProgram {
     ) -> SqlResult<Value> {
         // For an argument, this is still the caller's mode.
         let mode = context.session.lock().variables.sql_mode();
-        Self::convert_to_column(value, &self.variables[slot], mode, context)
+        let column = &self.variables[slot];
+        let keeps_instant = matches!(column.ty, ColumnType::Timestamp(_))
+            && self.is_trigger_column(slot)
+            && matches!(&value, Value::Text(text) if has_utc_offset(text));
+        if keeps_instant {
+            let zone = context.session.lock().variables.zone();
+            let utc = Self::convert_to_column(value, column, mode, context)?;
+            return Ok(Value::Text(unambiguous_timestamp(&utc.text(), column.ty.decimals(), zone)));
+        }
+        Self::convert_to_column(to_local_time(value, &column.ty, context), column, mode, context)
     }
 
     fn convert_to_column(

@@ -55,9 +55,8 @@ impl Binder<'_> {
                 self.bind_expr(value)?
             }
         };
-        // MySQL copies the stored value between columns of one type.
-        if let Some(instant) = self.timestamp_with_offset(&assigned).filter(|_| assigned.ty == *ty) {
-            return Ok(TypedExpr::new(instant, ColumnType::varchar(32)));
+        if let Some(instant) = self.copy_timestamp(&assigned, ty) {
+            return Ok(instant);
         }
         if self.may_exceed_client_charset(&value.kind, ty) {
             let checked = sql!("utf8mb3_text({},{})", assigned.sql(), quote_text(&column.name));
@@ -136,7 +135,7 @@ impl Binder<'_> {
         for (n, meta) in selected.columns.iter_mut().enumerate() {
             let original = TypedExpr::derived_column(&alias, n, meta);
             let name = original.sql();
-            let is_copied = types.get(n).is_some_and(|ty| **ty == original.ty);
+            let is_copied = types.get(n).is_none_or(|ty| **ty == original.ty);
             let original = if is_copied { original } else { self.timestamp_without_offset(original) };
             let assigned = match types.get(n) {
                 Some(ty) => self

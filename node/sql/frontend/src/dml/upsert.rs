@@ -150,9 +150,10 @@ impl Binder<'_> {
                 qualifier: qualifier.to_vec(),
                 name: name.to_owned(),
             }));
-            let value =
-                TypedExpr::new(Sql::from_bind(bind), row.source.tables[table].columns[column].ty.clone());
-            return Ok(Some(value.with_coercibility(Coercibility::Implicit)));
+            return Ok(Some(TypedExpr::row_column(
+                bind,
+                row.source.tables[table].columns[column].ty.clone(),
+            )));
         }
         let is_new_row =
             matches!((qualifier, &row.alias), ([q], Some(alias)) if q.eq_ignore_ascii_case(alias));
@@ -185,7 +186,6 @@ impl Binder<'_> {
             return value.clone();
         }
         let bind = if new { BindParameterSource::New(ordinal) } else { BindParameterSource::Old(ordinal) };
-        TypedExpr::new(Sql::from_bind(bind), row.table.columns[ordinal].ty.clone())
-            .with_coercibility(Coercibility::Implicit)
+        TypedExpr::row_column(bind, row.table.columns[ordinal].ty.clone())
     }
 }

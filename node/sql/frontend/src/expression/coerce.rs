@@ -22,6 +22,7 @@ impl TypedExpr {
             TypedExprKind::Literal(bind) => Sql::from_shared_bind(bind.clone()),
             TypedExprKind::Parameter(number) => Sql::from_bind(BindParameterSource::Parameter(*number)),
             TypedExprKind::Conditional(choice) => choice.sql().clone(),
+            TypedExprKind::RowTimestamp(sql) => sql!("timestamp_to_local({})", sql),
             TypedExprKind::TableColumn(sql, _)
             | TypedExprKind::DerivedColumn(sql)
             | TypedExprKind::CastParameter { cast: sql, .. }

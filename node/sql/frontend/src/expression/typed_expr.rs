@@ -55,6 +55,8 @@ pub(crate) enum TypedExprKind {
     NumberWithInteger { number: Sql, integer: Sql },
     /// A DATETIME that may stem from a DATE, as in COALESCE. In `original`, a DATE has no time of day.
     WidenedDate { value: Sql, original: Sql },
+    /// A TIMESTAMP from the row of a trigger or an upsert. It has a UTC offset if its local time is ambiguous.
+    RowTimestamp(Sql),
     /// A time whose string form includes a date.
     TimeWithString { time: Sql, text: Sql },
     /// The string that a date or time function returns for a string argument. `date` and `time` are the SQL
@@ -112,6 +114,14 @@ impl TypedExpr {
     pub(crate) fn derived_column(query: &str, ordinal: usize, meta: &ColumnMeta) -> Self {
         Self::from_node(TypedExprKind::DerivedColumn(sql!("{}.c{}", query, ordinal)), meta.ty.clone())
             .with_coercibility(column_coercibility(meta))
+    }
+    /// Creates a reference to a column of the row of a trigger or an upsert.
+    pub(crate) fn row_column(source: BindParameterSource, ty: ColumnType) -> Self {
+        let node = match ty {
+            ColumnType::Timestamp(_) => TypedExprKind::RowTimestamp(Sql::from_bind(source)),
+            _ => TypedExprKind::Computed(Sql::from_bind(source)),
+        };
+        Self::from_node(node, ty).with_coercibility(Coercibility::Implicit)
     }
     /// Marks a decimal as having a higher scale than its type displays.
     pub(crate) fn with_extended_scale(mut self) -> Self {
