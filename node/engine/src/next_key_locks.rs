@@ -75,8 +75,11 @@ impl EngineTxn {
         let Some((first, last)) = is_needed.then(|| enclosing_index(key)).flatten() else { return Ok(()) };
         self.ensure_readable()?;
         self.prepare_to_lock()?;
-        let (_, start) = self.find_neighbor((&first, key), true)?;
         let (next, end) = self.find_neighbor((key, &last), false)?;
+        if kind == GapLockKind::IndexEnd && next.is_some() {
+            return Ok(());
+        }
+        let (_, start) = self.find_neighbor((&first, key), true)?;
         if kind == GapLockKind::SearchEnd || next.is_none() {
             self.lock_groups.add_gap(key, next.is_none());
         }

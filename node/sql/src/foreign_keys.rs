@@ -131,12 +131,22 @@ impl DmlExecutor<'_> {
         old: Option<&[Value]>,
         new: &[Value],
     ) -> SqlResult<()> {
+        self.check_parents_by(table.foreign_keys.iter(), table, old, new)
+    }
+
+    fn check_parents_by<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k ForeignKey>,
+        table: &Arc<TableDef>,
+        old: Option<&[Value]>,
+        new: &[Value],
+    ) -> SqlResult<()> {
         if !self.foreign_key_checks {
             return Ok(());
         }
         // A new primary key gives the row new entries in all indexes, so every foreign key is checked again.
         let primary_key = table.primary().map_or(&[][..], |primary| &primary.columns);
-        for key in &table.foreign_keys {
+        for key in keys {
             let columns = column_ordinals(table, &key.columns);
             let values: Vec<Value> = columns.iter().map(|column| new[*column].clone()).collect();
             let same = old.is_some_and(|old| {
@@ -274,9 +284,9 @@ impl DmlExecutor<'_> {
             }
             self.apply_row_expressions(table, &mut new, 1, true)?;
             writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
-            if table.foreign_keys.len() > 1 {
-                self.check_parents(table, Some(&old), &new)?;
-            }
+            // The parent from which the change cascades may not have its new key yet.
+            let others = table.foreign_keys.iter().filter(|other| other.name != child.key().name);
+            self.check_parents_by(others, table, Some(&old), &new)?;
             self.apply_referential_actions(table, (&row_key, &old), Some(&new), ancestors)?;
         }
         Ok(())

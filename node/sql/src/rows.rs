@@ -48,6 +48,19 @@ pub(crate) struct RowWriter<'a> {
     pub(crate) logged_by: Option<&'a QueryEngine>,
 }
 
+/// The work on foreign keys that InnoDB does in the middle of writing a row.
+#[derive(Clone, Copy)]
+pub(crate) struct ForeignKeySteps<'a> {
+    /// Runs if an update changes the primary key, before the new key is locked.
+    pub(crate) after_key_removal: &'a dyn Fn() -> SqlResult<()>,
+    /// Runs after the unique indexes are written.
+    pub(crate) check_parents: &'a dyn Fn() -> SqlResult<()>,
+}
+
+impl ForeignKeySteps<'_> {
+    const NONE: Self = Self { after_key_removal: &|| Ok(()), check_parents: &|| Ok(()) };
+}
+
 /// The index entries that a row change deletes and inserts.
 #[derive(Default)]
 struct EntryChanges {
@@ -162,26 +175,27 @@ impl RowWriter<'_> {
     }
 
     /// Writes a row and its index entries in InnoDB's order, which determines the locks that a waiting or failing
-    /// statement holds. A duplicate undoes the writes. `check_parents` runs after the unique indexes.
+    /// statement holds. A duplicate undoes the writes.
     fn write(
         &self,
         old: Option<(&Key, &[Value])>,
         (key, row): (Key, &[Value]),
-        check_parents: &dyn Fn() -> SqlResult<()>,
+        foreign_keys: ForeignKeySteps<'_>,
     ) -> SqlResult<Result<Key, DuplicateKey>> {
         let is_new_key = old.is_none_or(|(old_key, _)| *old_key != key);
-        let (mark, duplicate) = with_txn(self.slot, |txn| {
-            let mark = txn.savepoint();
-            if let Some((old_key, _)) = old.filter(|_| is_new_key) {
-                txn.delete(old_key.clone())?;
-            }
+        let mark = with_txn(self.slot, |txn| Ok(txn.savepoint()))?;
+        if let Some((old_key, _)) = old.filter(|_| is_new_key) {
+            with_txn(self.slot, |txn| txn.delete(old_key.clone()))?;
+            (foreign_keys.after_key_removal)()?;
+        }
+        let duplicate = with_txn(self.slot, |txn| {
             if let Some(primary) = self.table.primary().filter(|_| is_new_key)
                 && self.check_duplicate(txn, &key)?.is_some()
             {
                 txn.rollback_to(mark);
-                return Ok((mark, Some(primary)));
+                return Ok(Some(primary));
             }
-            txn.put(key.clone(), encode_row(self.table, row)).map(|()| (mark, None))
+            txn.put(key.clone(), encode_row(self.table, row)).map(|()| None)
         })?;
         if let Some(primary) = duplicate {
             return Ok(Err(self.duplicate(primary, row, key)));
@@ -205,7 +219,7 @@ impl RowWriter<'_> {
                 return Ok(Err(self.duplicate(index, row, owner)));
             }
         }
-        check_parents()?;
+        (foreign_keys.check_parents)()?;
         self.log(old.map(|(_, old)| old), Some(row))?;
         if non_unique.removed.is_empty() && non_unique.added.is_empty() {
             return Ok(Ok(key));
@@ -267,7 +281,8 @@ impl RowWriter<'_> {
             Some(primary) => row_key(self.table, primary, row),
             None => hidden_row_key(self.table.id, self.next_hidden_row_id()?),
         };
-        let written = self.write(None, (key, row), check_parents)?;
+        let written =
+            self.write(None, (key, row), ForeignKeySteps { check_parents, ..ForeignKeySteps::NONE })?;
         Ok(written.inspect(|_| self.record_row_io(RowIoCounts { inserted: 1, ..RowIoCounts::default() })))
     }
 
@@ -301,20 +316,20 @@ impl RowWriter<'_> {
         old: &[Value],
         new: &[Value],
     ) -> SqlResult<Result<Key, DuplicateKey>> {
-        self.update_with_parent_check(key, old, new, &|| Ok(()))
+        self.update_with_foreign_keys(key, old, new, ForeignKeySteps::NONE)
     }
 
-    pub(crate) fn update_with_parent_check(
+    pub(crate) fn update_with_foreign_keys(
         &self,
         key: &Key,
         old: &[Value],
         new: &[Value],
-        check_parents: &dyn Fn() -> SqlResult<()>,
+        foreign_keys: ForeignKeySteps<'_>,
     ) -> SqlResult<Result<Key, DuplicateKey>> {
         let new_key =
             self.table.primary().map_or_else(|| key.clone(), |primary| row_key(self.table, primary, new));
         self.prevent_auto_increment_reuse(old, Some(new))?;
-        let written = self.write(Some((key, old)), (new_key, new), check_parents)?;
+        let written = self.write(Some((key, old)), (new_key, new), foreign_keys)?;
         Ok(written.inspect(|_| self.record_row_io(RowIoCounts { updated: 1, ..RowIoCounts::default() })))
     }
 

@@ -212,15 +212,18 @@ impl TableScan {
         let bound = if path.descending { Some(&range.start) } else { range.end.as_ref() };
         let Some(bound) = bound else { return Ok(()) };
         let ends_at_row =
-            || last_key.and_then(|key| prefix_successor(&key)).is_some_and(|next| next == *bound);
+            || last_key.as_ref().and_then(|key| prefix_successor(key)).is_some_and(|next| next == *bound);
         // InnoDB compares the range's end before locking only where that can save a gap lock.
         let sees_end = !is_secondary && !self.locking.is_read_committed;
-        if !is_secondary && self.locking.is_semi_consistent || sees_end && path.high == 1 && ends_at_row() {
+        if !is_secondary && self.locking.is_semi_consistent {
             return Ok(());
         }
-        // UPDATE and DELETE read an equality backwards as a range.
-        let is_range =
-            path.low + path.high > 0 || path.descending && path.equal > 0 && self.locking.is_dml_target;
+        if sees_end && path.high == 1 && ends_at_row() {
+            return txn.lock_gap(bound, GapLockKind::IndexEnd);
+        }
+        // An equality is read backwards as a range, except that a SELECT stops at once if nothing matches.
+        let is_range = path.low + path.high > 0
+            || path.descending && path.equal > 0 && (self.locking.is_dml_target || last_key.is_some());
         if !self.may_wait() || !is_range || !path.descending && sees_end {
             return txn.lock_gap(bound, GapLockKind::SearchEnd);
         }
@@ -229,12 +232,20 @@ impl TableScan {
         let Some((key, row_key)) = txn.lock_neighbor(bound, path.descending, is_exclusive)? else {
             return Ok(());
         };
-        // A SELECT finds the end of an ascending range in the index, without reading the row.
-        if is_secondary && (path.descending || self.locking.is_dml_target) {
+        // With index condition pushdown, a SELECT finds the end of its range without reading the row.
+        let pushes_condition =
+            is_secondary && path.low + path.high > 0 && !path.is_covering && !self.locking.is_dml_target;
+        let locks_row = is_secondary && !pushes_condition && (is_exclusive || !path.is_covering);
+        if locks_row {
             txn.lock_unread(&row_key, is_exclusive)?;
-            txn.release_provisional_lock(&row_key);
         }
-        txn.release_provisional_lock(&key);
+        // Otherwise a backward scan keeps these locks even at READ COMMITTED.
+        if pushes_condition || !path.descending {
+            if locks_row {
+                txn.release_provisional_lock(&row_key);
+            }
+            txn.release_provisional_lock(&key);
+        }
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Execution of UPDATE and DELETE.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use node_sql_types::types::Value;
 use super::{
     DmlExecutor, DmlResult, generated_column_error, has_before_trigger, is_same_row, references_itself,
 };
-use crate::rows::RowWriter;
+use crate::rows::{ForeignKeySteps, RowWriter};
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
 use crate::virtual_table::DmlSearch;
 
@@ -207,16 +208,22 @@ impl DmlExecutor<'_> {
         let check_parents = || self.check_parents(table, Some(old), new);
         // A row may be its own parent through a non-unique index, whose entry is written last.
         let check_early = || if references_itself(table) { Ok(()) } else { check_parents() };
-        let new_key = writer.update_with_parent_check(key, old, new, &check_early)?.or_else(|duplicate| {
-            // InnoDB checks the children of the old key before it inserts the new one.
-            self.apply_referential_actions(table, (key, old), Some(new), &[])?;
+        // InnoDB handles the children of an old key before it inserts the new one.
+        let are_children_handled = Cell::new(false);
+        let handle_children = || match are_children_handled.replace(true) {
+            true => Ok(()),
+            false => self.apply_referential_actions(table, (key, old), Some(new), &[]),
+        };
+        let steps = ForeignKeySteps { after_key_removal: &handle_children, check_parents: &check_early };
+        let new_key = writer.update_with_foreign_keys(key, old, new, steps)?.or_else(|duplicate| {
+            handle_children()?;
             Err(duplicate.error)
         })?;
         if references_itself(table) {
             check_parents()?;
         }
         self.enforce_view_check_option(change.write_filter, &new_key)?;
-        self.apply_referential_actions(table, (key, old), Some(new), &[])?;
+        handle_children()?;
         self.advance_auto_increment(table, new);
         Ok(())
     }

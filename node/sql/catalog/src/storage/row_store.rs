@@ -140,6 +140,8 @@ pub enum GapLockKind {
     NextKey,
     /// A search has ended in the gap.
     SearchEnd,
+    /// A search has ended at a record. InnoDB locks the gap after it only if it is the last record of the index.
+    IndexEnd,
     /// A unique index was checked for a duplicate. This is the only gap lock of READ COMMITTED.
     DuplicateCheck,
 }
