@@ -315,6 +315,11 @@ fn usable_indexes(table: &TableDef) -> impl Iterator<Item = (u8, &IndexDef)> {
         .filter(|(_, index)| index.is_ordered() && !index.invisible && table.has_current_sort_order(index))
 }
 
+/// Returns the primary key's first column if it sorts the equal entries of an index. It is searched only for a range.
+fn primary_key_extension(table: &TableDef, index: &IndexDef) -> Option<usize> {
+    table.sorted_key_parts(index).nth(index.columns.len()).filter(|column| !index.columns.contains(column))
+}
+
 /// Returns whether a change of any column in SQLite's bit mask `used` also changes the row's entry in `index`.
 pub(crate) fn is_covering_index(table: &TableDef, index: &IndexDef, used: u64) -> bool {
     let is_in_key = |position: &usize| {
@@ -391,7 +396,8 @@ impl ScanPlanner<'_> {
         let Self { table, statistics, constraints, .. } = self;
         let mut candidate = IndexCandidate::new(position, statistics.rows_for_planning());
         let (mut is_exact, mut lists) = (true, 0);
-        for (k, &column) in index.columns.iter().enumerate().take(EQUALITY_COLUMNS_MAX) {
+        let parts = index.columns.iter().copied().chain(primary_key_extension(table, index));
+        for (k, column) in parts.enumerate().take(EQUALITY_COLUMNS_MAX) {
             let usable = || {
                 constraints
                     .iter()
@@ -408,6 +414,7 @@ impl ScanPlanner<'_> {
             }
             if let Some((found, equal)) = usable()
                 .find(|(_, c)| matches!(c.op, ConstraintOp::Eq | ConstraintOp::Is | ConstraintOp::IsNull))
+                .filter(|_| k < index.columns.len())
             {
                 // The scan ignores a second list if there are too many combinations.
                 lists += usize::from(equal.is_in);

@@ -14,7 +14,7 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 
 use super::keyset::KeysetBounds;
 use super::prefix_keys::possible_keys;
-use super::{AccessPath, ROWS_BY_HIDDEN_KEY};
+use super::{AccessPath, ROWS_BY_HIDDEN_KEY, primary_key_extension};
 
 /// An IN list is left to SQLite if its combinations with the earlier lists would be more than this.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -144,8 +144,10 @@ pub(crate) fn keys_and_ranges_to_read(
         return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
     }
 
+    let column_at =
+        |position| index.columns.get(position).copied().or_else(|| primary_key_extension(table, index));
     let part_at = |position: usize| KeyPart {
-        ty: &table.columns[index.columns[position]].ty,
+        ty: &table.columns[column_at(position).expect("the path has no more parts than its index")].ty,
         length: index.prefix_length(position),
         zone,
     };

@@ -45,6 +45,24 @@ fn limited_change_of_a_small_table_reads_the_index_that_gives_its_order() {
 }
 
 #[test]
+fn batch_after_an_id_locks_no_earlier_rows_with_its_index_value() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE job (id INT PRIMARY KEY, state INT, note INT, KEY (state))");
+    let rows: Vec<String> = (1..=200).map(|id| format!("({id}, {}, 0)", id % 20)).collect();
+    a.run(&format!("INSERT INTO job VALUES {}; ANALYZE TABLE job; BEGIN", rows.join(", ")));
+    assert_eq!(
+        a.rows("SELECT id FROM job WHERE state = 0 AND id > 100 ORDER BY id LIMIT 2 FOR UPDATE"),
+        "120 140"
+    );
+    a.run("UPDATE job SET note = 1 WHERE state = 0 AND id > 180");
+    assert_eq!(
+        b.rows("SELECT id FROM job WHERE state = 0 FOR UPDATE SKIP LOCKED"),
+        "20 40 60 80 100 160 180"
+    );
+}
+
+#[test]
 fn locking_read_uses_an_index_that_excludes_few_rows() {
     let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
