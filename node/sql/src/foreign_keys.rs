@@ -285,7 +285,7 @@ impl DmlExecutor<'_> {
             self.apply_row_expressions(table, &mut new, 1, true)?;
             writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
             // The parent from which the change cascades may not have its new key yet.
-            let others = table.foreign_keys.iter().filter(|other| other.name != child.key().name);
+            let others = table.foreign_keys.iter().filter(|other| *other != child.key());
             self.check_parents_by(others, table, Some(&old), &new)?;
             self.apply_referential_actions(table, (&row_key, &old), Some(&new), ancestors)?;
         }

@@ -161,6 +161,10 @@ impl TableScan {
             return self.start_semi_consistent_batch(found, txn);
         }
         if index.is_none() && self.may_wait() {
+            // A backward scan has not yet reached the gap before its last record.
+            if self.path.descending && limit == 1 {
+                txn.lock_gap(last, GapLockKind::NextKey)?;
+            }
             self.rows = found;
             return Ok(());
         }
