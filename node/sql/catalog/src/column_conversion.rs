@@ -76,6 +76,9 @@ impl ColumnConverter<'_> {
             }
             ColumnType::Bit(width) => self.convert_to_bit(&value, *width, name),
             ColumnType::Year => self.convert_to_year(&value, name),
+            ColumnType::Decimal { precision, scale, .. } if is_stored_decimal(&value, *precision, *scale) => {
+                Ok(value)
+            }
             ColumnType::Decimal { precision, scale, unsigned, .. } => {
                 self.convert_to_decimal(&value, *precision, *scale, *unsigned, name)
             }
@@ -634,6 +637,18 @@ pub fn rounded_integer(parts: &DecimalParts) -> i128 {
         return if parts.negative { i128::MIN } else { i128::MAX };
     }
     decimal_text(parts, 0).parse().unwrap_or(0)
+}
+
+/// Returns whether a value is a non-negative decimal in the form that a column of this size stores.
+fn is_stored_decimal(value: &Value, precision: u8, scale: u8) -> bool {
+    let Value::Text(text) = value else { return false };
+    let Some(point) = text.len().checked_sub(usize::from(scale) + 1) else { return false };
+    let is_digits = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_digit);
+    let (integer, fraction) = text.as_bytes().split_at(point);
+    fraction[0] == b'.'
+        && is_digits(integer)
+        && is_digits(&fraction[1..])
+        && (integer == b"0" || integer[0] != b'0' && point <= usize::from(precision.saturating_sub(scale)))
 }
 
 fn decimal_to_double(parts: &DecimalParts) -> f64 {

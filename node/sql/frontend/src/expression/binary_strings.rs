@@ -40,7 +40,7 @@ impl TypedExpr {
     /// If this is a binary string over which `other` takes precedence, converts it to the collation of `other`.
     pub(super) fn decoded_for(&self, other: &Self) -> Option<Self> {
         self.is_binary_string()
-            .then(|| overriding_collation(&[self, other]))?
+            .then(|| overriding_collation(&[self, other]).map(|(collation, _)| collation))?
             .map(|collation| self.decode(collation))
     }
 }
@@ -52,27 +52,21 @@ pub(super) fn binary_coercibility(operands: &[impl Borrow<TypedExpr>]) -> Option
 }
 
 /// If there are binary strings, and a character string takes precedence over all of them, returns its collation.
-pub(super) fn overriding_collation(operands: &[impl Borrow<TypedExpr>]) -> Option<Collation> {
+pub(super) fn overriding_collation(operands: &[impl Borrow<TypedExpr>]) -> Option<(Collation, Coercibility)> {
     let binary = binary_coercibility(operands)?;
     let stronger = operands
         .iter()
         .map(Borrow::borrow)
         .filter(|operand| operand.coercibility < binary && operand.coercibility != Coercibility::None);
-    stronger.min_by_key(|operand| operand.coercibility)?.ty.text_collation()
+    let strongest = stronger.min_by_key(|operand| operand.coercibility)?;
+    Some((strongest.ty.text_collation()?, strongest.coercibility))
 }
 
 /// Converts the operands of an operation in which each of them may decide the character set.
 pub(super) fn unify_charsets(operands: &mut [TypedExpr]) {
     match overriding_collation(operands) {
-        Some(collation) => {
-            // A decoded string must not conflict with a literal of another collation.
-            let lowest = operands
-                .iter()
-                .map(|operand| operand.coercibility)
-                .filter(|own| *own != Coercibility::None)
-                .min();
-            decode_all(operands, collation, lowest.unwrap_or(Coercibility::Coercible));
-        }
+        // A decoded string must not conflict with a literal of another collation.
+        Some((collation, coercibility)) => decode_all(operands, collation, coercibility),
         None if operands.iter().any(TypedExpr::is_binary_string) => encode_all(operands),
         None => {}
     }

@@ -8,7 +8,7 @@ use super::dates::{invalid_date_as_zero, is_date};
 use super::join_as_balanced_tree;
 use super::numbers::fits_sqlite_integer;
 use super::rows::row_elements;
-use super::years::treat_year_as_integer;
+use super::years::{as_year, treat_year_as_integer};
 use crate::binder::Binder;
 use crate::expression::aggregates::collate_suffix;
 use crate::expression::coerce::numeric_suffix_tolerance;
@@ -290,6 +290,7 @@ impl Binder<'_> {
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
         let alias = self.new_alias("s");
         let mut other = TypedExpr::derived_column(&alias, 0, column);
+        let left = as_year(&left, &other).filter(|_| !column.org_name.is_empty()).unwrap_or(left);
         let coercibility = other.coercibility;
         if type_class(&left.ty).is_number() && !type_class(&other.ty).is_number() {
             other = to_number_without_warning(&other, &left).as_number();
