@@ -2,9 +2,10 @@
 # What a backtrackWindow, TLS between the nodes and the binary log cost writes. One command, one page (bench/options.md, or --output):
 #
 #   bench/options.sh [--pairs 30] [--modes single,multi] [--subjects archive,tls,binlog] [--output bench/options.md]
-#                    [--tests oltp_update_index,oltp_insert,oltp_write_only] [--baseline NODE]
+#                    [--tests oltp_update_index,oltp_insert,oltp_write_only] [--binary FILE] [--baseline FILE]
 #
-# With --baseline, the cluster without the option runs that binary. The subject `none` then compares the two builds.
+# --binary uses that borealis-node instead of building one. With --baseline, the cluster without the option runs that binary,
+# and the subject `none` compares the two builds.
 #
 # The load is that of bench/run.sh. A few percent are less than what its rounds differ by, so here the cluster with the option and
 # the one without both run, and get a second of load in turns: a machine that is slow for a while is so for both of a pair.
@@ -13,10 +14,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 pairs=30 modes=single,multi subjects=archive,tls tests=oltp_update_index,oltp_insert,oltp_write_only output=bench/options.md
-baseline=
+binary='' baseline=''
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
-options "pairs modes subjects tests output baseline" "$@"
+options "pairs modes subjects tests output binary baseline" "$@"
 need sysbench sysbench
 declare -A lines=([plain]='' [archive]='backtrackWindow: 1h' [tls]='tls: {betweenNodes: Required}') logins ports_of
 lines+=([none]='' [binlog]='parameters: {binlog_format: ROW}')
@@ -24,9 +25,9 @@ lines+=([none]='' [binlog]='parameters: {binlog_format: ROW}')
 up() { # MODE SUBJECT
   # The examples' parameters have default values.
   sed -e "\$a\\  ${lines[$2]?there is no such subject}" -e '/^  parameters:/,$d' "$(example "$1-master")" >"$work/manifest.yaml"
-  local binary=$node
-  [ "$2" != plain ] || binary=${baseline:-$node}
-  "$binary" playground up -f "$work/manifest.yaml" --data-dir "$work/playground-$2" --port 0 --detach >/dev/null
+  local program=$node
+  [ "$2" != plain ] || program=${baseline:-$node}
+  "$program" playground up -f "$work/manifest.yaml" --data-dir "$work/playground-$2" --port 0 --detach >/dev/null
   cluster_of "$work/playground-$2"
   logins[$2]="--mysql-user=$user --mysql-password=$password --mysql-db=$database" ports_of[$2]=$ports
 }
@@ -70,7 +71,7 @@ compare() { # MODE SUBJECT TEST
   for one in plain "$2"; do load "$one" "$3" cleanup; done
 }
 
-build
+if [ -n "$binary" ]; then node=$binary; else build; fi
 for mode in ${modes//,/ }; do
   for subject in ${subjects//,/ }; do
     up "$mode" plain
