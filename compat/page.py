@@ -17,7 +17,7 @@ the random statements. A run also writes `target/compat/PART.md`, which counts t
 totals of MariaDB's suite exclude statements that depend on an earlier difference or are specific to the server.
 
 If a result with bound parameters differs, the run checks whether MySQL gives Borealis's result with another plan or with
-literals, and whether Borealis warns. Every such result still counts as a difference.
+literals, and whether Borealis still warns once the statement has been shrunk. Every such result still counts as a difference.
 
 The suites run separately, so each row names its own commit of Borealis. A `+` marks uncommitted changes.
 

@@ -123,6 +123,8 @@ class BindingPlayer(generated.Player):
         super().__init__(pair, seed, print)
         self.explained_when_bound = Explained("parameters")
         self.difference: str | None = None
+        # Shrinking must not turn a difference into a lesser one.
+        self.kept_verdicts = {OTHER_RESULT}
 
     def run(self, sql: str, table: str | None) -> tuple[list[Answer], list[Answer], bool]:
         """Returns MySQL's answers, Borealis's answers and whether Borealis warns. A change is rolled back."""
@@ -166,8 +168,7 @@ class BindingPlayer(generated.Player):
         return self.classify_result(sql, table) if self.difference.startswith("other") else OTHER_ERROR
 
     def differs(self, sql: str, table: str | None) -> str | None:
-        """Reports only silently different results, so that shrinking does not turn one into a lesser difference."""
-        return self.difference if self.classify(sql, table) == OTHER_RESULT else None
+        return self.difference if self.classify(sql, table) in self.kept_verdicts else None
 
     def unbind_irrelevant_parameters(self, statement: grammar.Part, table: str | None) -> None:
         for part in statement.each():
@@ -175,6 +176,13 @@ class BindingPlayer(generated.Player):
                 part.parts = (with_literals(before[0]),)
                 if not self.differs(str(statement), table):
                     part.parts = before
+
+    def classify_without_unrelated_warnings(self, statement: grammar.Part, table: str | None) -> str:
+        """Shrinks a statement that differs and warns, because the warning may come from another part of it."""
+        self.kept_verdicts = {OTHER_RESULT, WARNED}
+        self.shrink(statement, table)
+        self.kept_verdicts = {OTHER_RESULT}
+        return self.classify(str(statement), table)
 
     def is_caused_by_optimizer(self, statement: grammar.Part, table: str | None) -> bool:
         sql = str(statement)
@@ -184,6 +192,8 @@ class BindingPlayer(generated.Player):
     def verdict(self, statement: grammar.Part, table: str | None) -> str:
         """Runs a statement. If its result differs, shrinks it and looks for the cause in differences.toml."""
         verdict = self.classify(str(statement), table)
+        if verdict == WARNED:
+            verdict = self.classify_without_unrelated_warnings(statement, table)
         if verdict == OTHER_RESULT and (found := self.difference):
             if self.is_caused_by_optimizer(statement, table):
                 return AS_OTHER_PLAN
