@@ -154,7 +154,7 @@ impl ParameterType {
         matches!(self, Self::Int | Self::Unsigned | Self::Decimal | Self::Double)
     }
 
-    fn is_temporal(self) -> bool {
+    pub fn is_temporal(self) -> bool {
         matches!(self, Self::Date | Self::Time | Self::DateTime)
     }
 

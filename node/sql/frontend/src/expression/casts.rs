@@ -88,6 +88,8 @@ impl TypedExpr {
             ColumnType::Int { unsigned: false, .. } => match from {
                 TypeClass::Int if !self.ty.is_unsigned() => sql,
                 _ if self.has_own_integer() => self.as_bitwise_operand(),
+                // An unsigned branch wraps around, whereas a decimal is clamped.
+                TypeClass::Decimal if self.as_conditional().is_some() => self.as_bitwise_operand(),
                 TypeClass::Decimal => sql!("cast_int({})", sql),
                 _ => sql!("to_bits({})", self.check_bigint_range(sql)),
             },

@@ -141,7 +141,22 @@ impl Binder<'_> {
             _ => {}
         }
         let (one, other) = self.bind_compared_scalars(left, right)?;
-        self.compare_values(op, &one, &other)
+        self.compare_bound_scalars(op, [(left, &one), (right, &other)])
+    }
+
+    /// Compares the results of [`Self::bind_compared_scalars`], each with its expression.
+    fn compare_bound_scalars(
+        &mut self,
+        op: BinaryOp,
+        sides: [(&Expr, &TypedExpr); 2],
+    ) -> SqlResult<TypedExpr> {
+        let test = self.compare_values(op, sides[0].1, sides[1].1)?;
+        // A bound value that is not a date or time becomes NULL, but must not match one.
+        let cast =
+            sides.iter().find(|(expr, _)| op == BinaryOp::NullSafeEqual && self.is_cast_to_temporal(expr));
+        let Some((_, value)) = cast else { return Ok(test) };
+        let guarded = sql!("({} AND {} IS NOT NULL)", test.sql(), value.sql());
+        Ok(test.with_sql(guarded))
     }
 
     fn bind_compared_scalars(&mut self, left: &Expr, right: &Expr) -> SqlResult<(TypedExpr, TypedExpr)> {
@@ -270,7 +285,11 @@ impl Binder<'_> {
             }
             for text in all.iter_mut().filter(|value| has_class(value, TypeClass::Text)) {
                 let ty = ColumnType::VarBinary(max_char_length(&text.ty));
-                *text = TypedExpr { nullable: text.nullable, ..TypedExpr::new(as_blob(text), ty) };
+                let node = match is_enum_or_set(&text.ty) {
+                    true => TypedExprKind::StringWithNumber(as_blob(text), Box::new(text.as_number())),
+                    false => TypedExprKind::Computed(as_blob(text)),
+                };
+                *text = TypedExpr { nullable: text.nullable, ..TypedExpr::from_node(node, ty) };
             }
             return Ok(());
         }

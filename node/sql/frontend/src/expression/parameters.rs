@@ -366,21 +366,40 @@ impl Binder<'_> {
         }
         let (untyped, typed): (Vec<&Expr>, Vec<&Expr>) =
             operands.iter().partition(|operand| self.untyped_parameters(operand).is_some());
-        let ty = match typed.first() {
-            None => default,
-            Some(_) if untyped.is_empty() => return Ok(()),
-            Some(&source) => {
-                let operand_count = self.operands.len();
-                let value = self.bind_expr(source)?;
-                self.operands.truncate(operand_count);
-                let ty = parameter_type(&value.ty);
-                self.parameters.bound_operands.push((std::ptr::from_ref(source), value));
-                ty
+        if untyped.is_empty() {
+            return Ok(());
+        }
+        let mut ty = typed.first().map_or(Ok(default), |first| self.bind_type_source(first))?;
+        // These two types truncate a string, although an operand with a fraction needs all of its digits.
+        for other in typed.iter().skip(1) {
+            if matches!(ty, ParameterType::Bit | ParameterType::Year)
+                && let wider @ (ParameterType::Decimal | ParameterType::Double) =
+                    self.bind_type_source(other)?
+            {
+                ty = wider;
             }
-        };
-
+        }
         untyped.into_iter().for_each(|operand| self.expect_type(operand, ty));
         Ok(())
+    }
+
+    /// Binds an operand early, and returns the type of a parameter that stands beside it.
+    fn bind_type_source(&mut self, source: &Expr) -> SqlResult<ParameterType> {
+        let operand_count = self.operands.len();
+        let value = self.bind_expr(source)?;
+        self.operands.truncate(operand_count);
+        let ty = parameter_type(&value.ty);
+        self.parameters.bound_operands.push((std::ptr::from_ref(source), value));
+        Ok(ty)
+    }
+
+    /// Returns whether `expr` is a parameter whose value is not NULL, but needs a cast to its date or time type.
+    pub(super) fn is_cast_to_temporal(&self, expr: &Expr) -> bool {
+        let ExprKind::Param(number) = expr.kind else { return false };
+        match self.parameter_binding(number) {
+            ParameterBinding::CastTo(ty) => ty.is_temporal(),
+            binding => binding == ParameterBinding::TimeWithoutDate,
+        }
     }
 
     pub(super) fn bind_parameter(&mut self, number: usize) -> TypedExpr {

@@ -41,7 +41,7 @@ impl<'a> Binder<'a> {
                 Some(bound) => bound,
                 unbound => unbound.insert(binder.bind_compared_scalars(left, right)?),
             };
-            Ok(binder.compare_values(op, one, other)?.sql())
+            Ok(binder.compare_bound_scalars(op, [(left, one), (right, other)])?.sql())
         })
     }
 

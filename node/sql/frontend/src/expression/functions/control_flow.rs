@@ -285,12 +285,15 @@ impl Binder<'_> {
                 document: sql!("coalesce({})", Sql::join(args.iter().map(TypedExpr::as_document), ",")),
             },
             _ if type_class(&ty) == TypeClass::DateTime
-                && args.iter().any(|arg| arg.ty == ColumnType::Date) =>
+                && args.iter().any(|arg| {
+                    arg.ty == ColumnType::Date || matches!(arg.node, TypedExprKind::WidenedDate { .. })
+                }) =>
             {
-                let own = args
-                    .iter()
-                    .zip(&forms)
-                    .map(|(arg, form)| if is_date(arg) { arg.sql() } else { form.clone() });
+                let own = args.iter().zip(&forms).map(|(arg, form)| match &arg.node {
+                    TypedExprKind::WidenedDate { original, .. } => original.clone(),
+                    _ if is_date(arg) => arg.sql(),
+                    _ => form.clone(),
+                });
                 let original = sql!("coalesce({})", Sql::join(own, ","));
                 TypedExprKind::WidenedDate { value: sql!("coalesce({})", Sql::join(forms, ",")), original }
             }
