@@ -160,9 +160,10 @@ impl TableScan {
         if scan_mode == ReadMode::Latest && self.locking.is_semi_consistent {
             return self.start_semi_consistent_batch(found, txn);
         }
+        // A backward scan of one record has not reached the gap before it.
+        let is_gap_unlocked = self.path.descending && limit == 1;
         if index.is_none() && self.may_wait() {
-            // A backward scan has not yet reached the gap before its last record.
-            if self.path.descending && limit == 1 {
+            if is_gap_unlocked {
                 txn.lock_gap(last, GapLockKind::NextKey)?;
             }
             self.rows = found;
@@ -181,8 +182,8 @@ impl TableScan {
                 Some(index) => self.lock_indexed_row(table, index, &key, value, txn)?,
                 None => self.lock_row(key.clone(), txn)?,
             }
-            // In these scans, no range covers the gap before the record yet.
-            if (access.skips_locked_rows() || self.path.descending && limit == 1) && !self.rows.is_empty() {
+            // A scan that skips locked rows takes no range lock.
+            if (access.skips_locked_rows() || is_gap_unlocked) && !self.rows.is_empty() {
                 txn.lock_gap(&key, GapLockKind::NextKey)?;
             }
         }
@@ -232,7 +233,17 @@ impl TableScan {
             return txn.lock_gap(bound, GapLockKind::SearchEnd);
         }
         txn.lock_gap(bound, GapLockKind::NextKey)?;
-        let is_exclusive = self.mode == ReadMode::Update;
+        self.lock_record_after_range(bound, is_secondary, txn)
+    }
+
+    /// Locks the first record beyond `bound` in the direction of the scan, and its row if InnoDB reads that.
+    fn lock_record_after_range(
+        &self,
+        bound: &Key,
+        is_secondary: bool,
+        txn: &mut dyn StoreTxn,
+    ) -> Result<(), StoreError> {
+        let (path, is_exclusive) = (self.path, self.mode == ReadMode::Update);
         let Some((key, row_key)) = txn.lock_neighbor(bound, path.descending, is_exclusive)? else {
             return Ok(());
         };
