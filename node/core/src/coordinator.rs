@@ -31,8 +31,10 @@ mod tests;
 mod upload;
 mod votes;
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+
+use foldhash::HashMap;
 
 use crate::acceptor::opened_stream;
 use crate::ids::{
@@ -257,7 +259,7 @@ impl Coordinator {
             forgotten: None,
             recoveries: BTreeMap::new(),
             fencing: None,
-            resolved: HashMap::new(),
+            resolved: HashMap::default(),
             resolved_order: VecDeque::new(),
             highest_round: 1,
             vote_round_trip: RoundTripEstimator::default(),

@@ -66,6 +66,10 @@ pub(crate) struct Election {
     incarnation: Incarnation,
     quorum: Quorum,
     views: Vec<Option<TopologyView>>,
+    /// The freshest report about each connected instance, by ordinal. Derived from `views`, which rarely change.
+    instances: Vec<InstanceInfo>,
+    /// For each of `instances`, whether `views` say that it can commit.
+    can_commit: Vec<(Incarnation, bool)>,
     vacant_since: Option<(Epoch, Millis)>,
     granted_since: Option<(Epoch, Millis)>,
     defer_until: Millis,
@@ -90,6 +94,8 @@ impl Election {
             incarnation,
             quorum,
             views,
+            instances: Vec::new(),
+            can_commit: Vec::new(),
             vacant_since: None,
             granted_since: None,
             defer_until: 0,
@@ -103,10 +109,31 @@ impl Election {
         instances: Vec<InstanceInfo>,
     ) {
         self.views[usize::from(node.0)] = Some(TopologyView { writer_slots, instances });
+        self.merge_views();
     }
     /// Discards the topology that a storage node reported, because it has disconnected.
     pub(crate) fn on_node_down(&mut self, node: StorageId) {
         self.views[usize::from(node.0)] = None;
+        self.merge_views();
+    }
+    fn merge_views(&mut self) {
+        let mut found: Vec<&InstanceInfo> = Vec::new();
+        for info in self.views.iter().flatten().flat_map(|view| &view.instances).filter(|info| info.connected)
+        {
+            match found.iter_mut().find(|have| have.incarnation == info.incarnation) {
+                Some(have) if info.silent_ms < have.silent_ms => *have = info,
+                Some(_) => {}
+                None => found.push(info),
+            }
+        }
+        found.sort_by_key(|info| info.ordinal);
+        let can_commit = |info: &InstanceInfo| {
+            info.quorum == ReachableQuorum::Write
+                && info.silent_ms < SILENT_MS
+                && self.nodes_without_heartbeats(info.incarnation) < self.quorum.read()
+        };
+        self.can_commit = found.iter().map(|info| (info.incarnation, can_commit(info))).collect();
+        self.instances = found.into_iter().cloned().collect();
     }
     /// Returns the newest holder of the writer slot known to any storage node.
     pub(crate) fn holder(&self, writer_slot: WriterSlot) -> Option<WriterSlotInfo> {
@@ -122,18 +149,8 @@ impl Election {
             .max_by_key(|info| (info.connected, u32::MAX - info.silent_ms))
     }
     /// Returns every instance that is connected to some storage node.
-    pub(crate) fn instances(&self) -> Vec<&InstanceInfo> {
-        let mut found: Vec<&InstanceInfo> = Vec::new();
-        for info in self.views.iter().flatten().flat_map(|view| &view.instances).filter(|info| info.connected)
-        {
-            match found.iter_mut().find(|have| have.incarnation == info.incarnation) {
-                Some(have) if info.silent_ms < have.silent_ms => *have = info,
-                Some(_) => {}
-                None => found.push(info),
-            }
-        }
-        found.sort_by_key(|info| info.ordinal);
-        found
+    pub(crate) fn instances(&self) -> &[InstanceInfo] {
+        &self.instances
     }
     /// Returns whether a write quorum of storage nodes no longer receives heartbeats from this instance
     /// process. The process then cannot renew a writer lease, because every read quorum overlaps that write
@@ -144,14 +161,10 @@ impl Election {
     /// Updates the failure detector. Returns whether another instance can commit.
     pub(crate) fn observe_instances(&mut self, has_write_quorum: bool, now: Millis) -> bool {
         let own = self.incarnation;
-        let can_commit = |info: &InstanceInfo| {
-            info.quorum == ReachableQuorum::Write
-                && info.silent_ms < SILENT_MS
-                && self.nodes_without_heartbeats(info.incarnation) < self.quorum.read()
-                && (has_write_quorum || info.incarnation != own)
-        };
-        let listed: Vec<_> =
-            self.instances().into_iter().map(|info| (info.incarnation, can_commit(info))).collect();
+        let mut listed = self.can_commit.clone();
+        for (process, can_commit) in &mut listed {
+            *can_commit &= has_write_quorum || *process != own;
+        }
         self.detector.observe(own, &listed, now);
         listed.iter().any(|(process, can_commit)| *can_commit && *process != own)
     }
@@ -290,7 +303,7 @@ impl Election {
             (info.tier, std::cmp::Reverse(rounded_applied_position(&info.applied)), info.ordinal)
         };
         let mine = order(me);
-        let before = self.instances().into_iter().filter(|info| {
+        let before = self.instances.iter().filter(|info| {
             let other_rank = order(info);
             info.incarnation != self.incarnation
                 && Some(info.incarnation) != holder

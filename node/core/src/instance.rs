@@ -380,7 +380,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 && nodes_up >= self.config.quorum.read()
                 && self.lag_us.is_some(),
             writer: self.current_writer(),
-            instances: self.election.instances().into_iter().cloned().collect(),
+            instances: self.election.instances().to_vec(),
             health: self.election.detector.health(self.now),
             has_failed: self.own_liveness.has_failed(self.now),
             lag_us: self.lag_us,
@@ -527,7 +527,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 self.update_dial_targets(targets, out);
                 let election = &self.election;
                 self.awaiting_readers.retain_readers(|incarnation| election.instance(incarnation).is_some());
-                let instances = election.instances().into_iter().map(|info| info.incarnation);
+                let instances = election.instances().iter().map(|info| info.incarnation);
                 self.decisions
                     .set_other_instances(instances.filter(|other| *other != self.config.incarnation));
             }

@@ -16,9 +16,10 @@
 //! With `borealis_row_locks = CLUSTER`, a [`server`] runs one more lock table for all instances, and each
 //! instance is its [`client`].
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque, hash_map};
+use std::collections::{BTreeMap, BTreeSet, VecDeque, hash_map};
 use std::hash::BuildHasher;
 
+use foldhash::HashMap;
 use smallvec::SmallVec;
 
 use self::messages::ListedLock;
@@ -452,9 +453,9 @@ impl LockTable {
     /// first, so that the cycle omits owners that merely queue between its members.
     fn find_cycle(&self, start: LockOwner) -> Option<Vec<LockOwner>> {
         // For each reached owner, the owner that waits for it.
-        let mut reached_from: HashMap<LockOwner, LockOwner> = HashMap::new();
+        let mut reached_from: HashMap<LockOwner, LockOwner> = HashMap::default();
         let mut todo = VecDeque::from([start]);
-        let mut walked: HashMap<&Key, usize> = HashMap::new();
+        let mut walked: HashMap<&Key, usize> = HashMap::default();
         while let Some(owner) = todo.pop_front() {
             let mut blockers =
                 self.waiting_for_owners.get(&owner).map_or_else(Vec::new, |(_, others)| others.clone());

@@ -4,11 +4,11 @@
 //! variable of its transaction's *inbox*. The thread that applies other instances' commits also uses the
 //! inbox, to notify a transaction that it may have to abort.
 
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use foldhash::{HashMap, HashSet};
 use node_core::ids::{Height, Key, KeyVersion};
 use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable, RecordGap};
 use node_core::read_ranges;
@@ -487,7 +487,7 @@ impl LockManager {
     /// Lists the registered transactions with their held and requested locks.
     pub(super) fn list(&self) -> Vec<OpenTransaction> {
         let inner = self.inner.lock();
-        let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::new();
+        let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::default();
         for (owner, lock) in inner.table.list(LISTED_MAX) {
             locks.entry(owner).or_default().push(to_row_lock(lock));
         }

@@ -6,10 +6,10 @@
 //! nodes reject the commit because of such an update, the transaction is proposed again. The same holds for an
 //! update that the read checks of undecided children have blocked.
 
-use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use foldhash::HashSet;
 use node_core::ids::{Height, Key, KeyMap, KeyVersion};
 use node_core::locked_keys::LockedKey;
 use node_core::locks::LockMode;

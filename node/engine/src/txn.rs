@@ -1,6 +1,6 @@
 //! A transaction's snapshot, reads and writes.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub struct EngineTxn {
     /// The locked keys for which the committed version that a write would replace is known.
     pub(super) locked: KeyMap<LockedKey>,
     /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
-    pub(super) notified_heights: HashMap<Key, Height>,
+    pub(super) notified_heights: KeyMap<Height>,
     /// The keys that are locked although no result depends on their values.
     pub(super) unread_locks: KeyMap<LockMode>,
     pub(super) provisional_locks: ProvisionalLocks,
@@ -63,7 +63,7 @@ pub struct EngineTxn {
     pub(super) read_positions: VersionVector,
     /// The versions of the catalog rows that were read, so that the commit can verify that they are
     /// unchanged.
-    pub(super) catalog_reads: HashMap<Key, Option<KeyVersion>>,
+    pub(super) catalog_reads: KeyMap<Option<KeyVersion>>,
     /// Whether some key in `locked` has [`LockedKey::for_update`] set.
     pub(super) has_for_update_locks: bool,
     /// Total length of the keys in `locked`.
@@ -108,7 +108,7 @@ impl EngineTxn {
             write_set: WriteSet::default(),
             journal: Journal::default(),
             locked: KeyMap::default(),
-            notified_heights: HashMap::new(),
+            notified_heights: KeyMap::default(),
             unread_locks: KeyMap::default(),
             provisional_locks: ProvisionalLocks::default(),
             lock_groups: LockGroups::default(),
@@ -118,7 +118,7 @@ impl EngineTxn {
             grouping: GroupParticipation::default(),
             owner: None,
             read_positions: VersionVector::new(),
-            catalog_reads: HashMap::new(),
+            catalog_reads: KeyMap::default(),
             has_for_update_locks: false,
             locked_key_bytes: 0,
             gap_lock_count: 0,

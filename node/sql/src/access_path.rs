@@ -396,7 +396,8 @@ impl ScanPlanner<'_> {
         let Self { table, statistics, constraints, .. } = self;
         let mut candidate = IndexCandidate::new(position, statistics.rows_for_planning());
         let (mut is_exact, mut lists) = (true, 0);
-        let parts = index.columns.iter().copied().chain(primary_key_extension(table, index));
+        let extension = std::iter::once_with(|| primary_key_extension(table, index)).flatten();
+        let parts = index.columns.iter().copied().chain(extension);
         for (k, column) in parts.enumerate().take(EQUALITY_COLUMNS_MAX) {
             let usable = || {
                 constraints

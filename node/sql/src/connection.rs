@@ -4,11 +4,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::ffi::{CStr, c_int, c_void};
 use std::panic::catch_unwind;
 use std::sync::{Arc, Once, atomic};
 
+use foldhash::HashMap;
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
 use node_sql_catalog::catalog::{Catalog, TableDef};
@@ -215,7 +215,7 @@ impl QueryEngine {
         for used in tables {
             let stamp = table_version_stamp(&used.table);
             let name = used.module();
-            match registered.get(&name) {
+            match registered.get(name) {
                 Some(known) if *known == stamp => continue,
                 // Cached statements would keep using the old definition.
                 Some(_) => self.connection.flush_prepared_statement_cache(),
@@ -230,8 +230,8 @@ impl QueryEngine {
                 computed,
             )?;
             // SAFETY: the connection is open, and no other thread uses it: it cannot be shared between threads.
-            unsafe { register(self.connection.handle(), &name, module)? };
-            registered.insert(name, stamp);
+            unsafe { register(self.connection.handle(), name, module)? };
+            registered.insert(name.to_owned(), stamp);
         }
         Ok(())
     }
@@ -627,7 +627,8 @@ fn format_decimal(text: &str, ty: Option<&ColumnType>) -> String {
 }
 
 fn set_text(bytes: &[u8], cell: &mut Value) {
-    let text = String::from_utf8_lossy(bytes);
+    // Validation is several times as fast as the lossy conversion.
+    let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Into::into);
     match cell {
         Value::Text(old) => {
             old.clear();

@@ -353,12 +353,9 @@ impl Session {
     }
     /// Returns the value of `@@wait_timeout`.
     pub fn wait_timeout(&self) -> Duration {
-        let seconds = match self.context.session.lock().variables.get("wait_timeout") {
-            Ok(Value::Int(seconds)) => u64::try_from(seconds).unwrap_or(28_800),
-            Ok(Value::UInt(seconds)) => seconds,
-            Ok(_) | Err(_) => 28_800,
-        };
-        Duration::from_secs(seconds.max(1))
+        Duration::from_secs(
+            self.context.session.lock().variables.get_int("wait_timeout").max(1).unsigned_abs(),
+        )
     }
     /// Sets whether matched rows count as affected (CLIENT_FOUND_ROWS).
     pub fn set_found_rows(&mut self, found_rows: bool) {

@@ -95,12 +95,17 @@ impl TableAccess {
 pub struct TableReference {
     pub table: Arc<TableDef>,
     pub access: TableAccess,
+    module: String,
 }
 
 impl TableReference {
+    pub fn new(table: Arc<TableDef>, access: TableAccess) -> Self {
+        Self { module: module_name(&table.database, table.stored_name(), access), table, access }
+    }
+
     /// Returns the unquoted module name.
-    pub fn module(&self) -> String {
-        module_name(&self.table.database, self.table.stored_name(), self.access)
+    pub fn module(&self) -> &str {
+        &self.module
     }
 }
 

@@ -7,11 +7,12 @@ mod engine_version;
 mod ineffective_settings;
 mod stored_program_scope;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use foldhash::HashMap;
 use node_locks::RwLock;
 use node_sql_types::charset::{Charset, is_valid_client_charset};
 use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
@@ -119,7 +120,7 @@ impl GlobalVariables {
     pub fn new(info: &InstanceInfo) -> SqlResult<Self> {
         let hostname = if info.hostname.is_empty() { &info.server_id } else { &info.hostname };
         let positive = |value: u64| Value::from(i64::try_from(value.max(1)).unwrap_or(1));
-        let mut instance_defaults = VariableMap::from([
+        let mut instance_defaults = VariableMap::from_iter([
             ("aurora_server_id", info.server_id.as_str().into()),
             ("hostname", hostname.as_str().into()),
             ("server_id", i64::from(info.numeric_server_id).into()),
@@ -289,7 +290,7 @@ impl SessionVariables {
         let mut all = Self {
             globals: globals.clone(),
             initial_globals: globals.session_defaults.read().clone(),
-            overrides: VariableMap::new(),
+            overrides: VariableMap::default(),
             sql_mode: SqlMode::default(),
             fixed_time: None,
             zone: SqlTimeZone::UTC,

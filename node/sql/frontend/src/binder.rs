@@ -444,8 +444,8 @@ impl<'a> Binder<'a> {
         alias: &str,
     ) -> Sql {
         let access = if table.id == 0 { TableAccess::Snapshot } else { access };
-        let table_use = TableReference { table: table.clone(), access };
-        let module = table_use.module();
+        let table_use = TableReference::new(table.clone(), access);
+        let module = table_use.module().to_owned();
         self.output.add_table(table_use);
         sql!("{} AS {}", quote_identifier(&module), alias)
     }

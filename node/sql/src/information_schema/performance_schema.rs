@@ -1,9 +1,10 @@
 //! The `performance_schema` tables and the query logs in `mysql`, built from the data in
 //! [`node_sql_catalog::performance_schema`].
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
 use node_sql_catalog::context::SessionContext;
@@ -290,7 +291,7 @@ fn summary_by_event_name(
                 _ => return Ok(Vec::new()),
             };
             let at = merged.iter().position(|(known, _)| *known == key).unwrap_or_else(|| {
-                merged.push((key, StatementTotalsByEventName::new()));
+                merged.push((key, StatementTotalsByEventName::default()));
                 merged.len() - 1
             });
             for (event, more) in totals {

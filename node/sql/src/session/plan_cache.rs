@@ -1,9 +1,8 @@
 //! A session's plan cache. A repeated SQL text is neither parsed nor translated again.
 
-use std::collections::HashMap;
-
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use node_locks::Mutex;
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::SessionState;

@@ -173,7 +173,8 @@ pub fn apply_utc_offset(text: Cow<'_, str>, session_zone: impl FnOnce() -> SqlTi
 pub fn unambiguous_timestamp(stored: &str, fsp: u8, zone: SqlTimeZone) -> String {
     let Some(utc) = parse_datetime(stored) else { return stored.to_owned() };
     let local = zone.utc_to_local(utc);
-    if zone.local_to_utc(local) == utc { local.format(fsp) } else { format!("{stored}+00:00") }
+    let is_unambiguous = matches!(zone, SqlTimeZone::Fixed(_)) || zone.local_to_utc(local) == utc;
+    if is_unambiguous { local.format(fsp) } else { format!("{stored}+00:00") }
 }
 
 /// Reverses [`unambiguous_timestamp`].

@@ -1,10 +1,11 @@
 //! Statement instrumentation: each session's current and recent statements, and aggregate summaries.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use foldhash::HashMap;
 use node_locks::Mutex;
 
 use super::{Digest, PerformanceSchema};

@@ -1,6 +1,6 @@
 //! Counts row reads and writes per table and index, for `performance_schema.table_io_waits…` and UPDATE_TIME.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 /// When more than this many tables have I/O counters, all counters are cleared, because most of those tables
 /// have probably been dropped.

@@ -9,12 +9,12 @@
 
 mod owners;
 
-use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use foldhash::{HashMap, HashSet};
 use node_locks::runtime;
 use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -213,7 +213,7 @@ impl MetadataLockState {
     }
     /// Returns a wait cycle that includes `owner`, or an empty list if there is none.
     fn find_deadlock(&self, owner: u64) -> Vec<u64> {
-        let (mut visited, mut path) = (HashSet::new(), Vec::new());
+        let (mut visited, mut path) = (HashSet::default(), Vec::new());
         if self.find_wait_path(owner, owner, &mut visited, &mut path) { path } else { Vec::new() }
     }
     fn find_wait_path(&self, from: u64, to: u64, visited: &mut HashSet<u64>, path: &mut Vec<u64>) -> bool {

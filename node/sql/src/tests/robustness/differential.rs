@@ -137,7 +137,7 @@ fn our_rows(client: &mut TestClient, table: &Arc<TableDef>, sql: &str) -> String
         sql,
         binds: Vec::new(),
         columns: Vec::new(),
-        tables: vec![TableReference { table: table.clone(), access: TableAccess::Snapshot }],
+        tables: vec![TableReference::new(table.clone(), TableAccess::Snapshot)],
         locking: false,
         has_limit: false,
     };
