@@ -101,10 +101,14 @@ impl TypedExpr {
             .map(Borrow::<Self>::borrow)
             .filter_map(DerivedCollation::from_expr)
             .reduce(|one, other| one.combine(other).unwrap_or(one));
+        // In a string, a BIT value counts as a binary column.
+        let has_bits = self.is_binary_string()
+            && operands.iter().any(|operand| matches!(operand.borrow().ty, ColumnType::Bit(_)));
         let lowest = derived
             .map(|derived| derived.coercibility)
             .into_iter()
             .chain(binary_coercibility(operands))
+            .chain(has_bits.then_some(Coercibility::Implicit))
             .min();
         self.with_coercibility(lowest.unwrap_or(Coercibility::Coercible))
     }

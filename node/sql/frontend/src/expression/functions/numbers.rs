@@ -83,7 +83,8 @@ fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     let class = type_class(&value.ty);
     // The string form of a FLOAT, or of a conditional expression's branch, would round differently. So would the
     // digits of a time as a decimal.
-    match class == TypeClass::Double || class.is_temporal() {
+    let is_string_with_number = class == TypeClass::Text && value.has_own_numeric_value();
+    match class == TypeClass::Double || class.is_temporal() || is_string_with_number {
         true => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
         false => value.as_number(),
     }
