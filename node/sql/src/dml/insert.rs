@@ -409,6 +409,7 @@ impl DmlExecutor<'_> {
 
     fn insert_row(&self, insert: &Insert, mut row: Vec<Value>, state: &mut InsertState) -> SqlResult<()> {
         let (table, ignore) = (&insert.table, insert.kind == InsertKind::Ignore);
+        let mut is_in_place = false;
         loop {
             let Some(stored) = self.write_row(ignore, || self.store_new_row(insert, &row, state))? else {
                 state.reuse_generated_value();
@@ -419,7 +420,12 @@ impl DmlExecutor<'_> {
                 state.reuse_generated_value();
                 return self.update_duplicate_row(insert, on_duplicate, &duplicate, &row, state);
             }
-            if !self.delete_replaced_row(insert, duplicate, &row, state)? {
+            // Another transaction has taken a key while the statement waited for the replaced row.
+            if is_in_place && self.has_locks_on_all_writers()? {
+                return Err(duplicate.error);
+            }
+            is_in_place = self.replaces_in_place(table, &duplicate)?;
+            if !self.delete_replaced_row(insert, duplicate, &row, is_in_place, state)? {
                 break;
             }
             state.affected += 1;
@@ -435,12 +441,25 @@ impl DmlExecutor<'_> {
         self.fire_triggers(table, (TriggerEvent::Insert, false), &[], &mut row, state.row_number)
     }
 
+    /// Returns whether MySQL's REPLACE would update the duplicate, which it does if nothing can observe a deletion.
+    fn replaces_in_place(&self, table: &TableDef, duplicate: &DuplicateKey) -> SqlResult<bool> {
+        Ok(duplicate.is_last_unique_index
+            && table.triggers.iter().all(|trigger| trigger.event != TriggerEvent::Delete)
+            && self.catalog.referencing_foreign_keys(table)?.is_empty())
+    }
+
+    fn has_locks_on_all_writers(&self) -> SqlResult<bool> {
+        Ok(self.engine.context.instance.variables.has_cluster_row_locks()
+            || !with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?)
+    }
+
     /// Deletes a row that conflicts with the new row of REPLACE. Returns false if it is identical and can stay.
     fn delete_replaced_row(
         &self,
         insert: &Insert,
         duplicate: DuplicateKey,
         row: &[Value],
+        is_in_place: bool,
         state: &InsertState,
     ) -> SqlResult<bool> {
         let (table, key) = (&insert.table, &duplicate.row_key);
@@ -457,11 +476,7 @@ impl DmlExecutor<'_> {
             let text = "REPLACE cannot be executed as it requires deleting rows that are not in the view";
             return Err(SqlError::new(3059, text));
         }
-        // MySQL replaces the row in place only if nothing can observe a deletion.
-        let stays = is_same_row(&old, row)
-            && table.triggers.iter().all(|trigger| trigger.event != TriggerEvent::Delete)
-            && duplicate.is_last_unique_index
-            && self.catalog.referencing_foreign_keys(table)?.is_empty();
+        let stays = is_in_place && is_same_row(&old, row);
         Ok(!stays && self.delete_row(table, (key, &old), false)?)
     }
 
