@@ -2,8 +2,8 @@ apiVersion: v2
 name: borealis-operator
 description: Kubernetes operator for MySQL-compatible clusters that behave like Amazon Aurora.
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 kubeVersion: ">=1.29.0-0"
 home: https://github.com/borealis-db/borealis
 sources: [https://github.com/borealis-db/borealis]
