@@ -77,6 +77,10 @@ pub enum InjectedBug {
     GroupIgnoresCommits,
     /// A schema change does not wait for in-flight commits while its instance has a read lease.
     BarrierTrustsLease,
+    /// A schema change accepts any pending row of its instance as its own.
+    ChangeKnownByInstance,
+    /// Like `ChangeKnownByInstance`, and a statement that ends also marks other changes of its tables as ended.
+    LiveChangeTakenForOrphan,
     /// A SERIALIZABLE transaction without writes does not wait for in-flight commits while it has a read lease.
     ReaderTrustsLease,
     /// A statement without writes responds before the outcome of the commit group that it has read.

@@ -8,12 +8,13 @@ mod binary_log;
 mod counters;
 mod direct_links;
 mod lock_links;
-mod schema;
+mod schema_changes;
+mod schema_clients;
+mod schema_tables;
 mod session;
 mod sql_host;
 mod statements;
 mod threads;
-mod truncation;
 mod volume;
 mod workload;
 
@@ -31,6 +32,7 @@ use node_core::membership::DiskGenerations;
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 use node_engine::{Engine, EngineConfig, EngineStore};
+use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::session::cluster_locks::ClusterLockAgent;
 use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
 
@@ -49,7 +51,7 @@ use volume::{SimReplyHandles, SimVolume};
 
 pub(crate) use binary_log::ReceivedEvents;
 pub(crate) use counters::{Protection, check_counters};
-pub(crate) use schema::check_indexes;
+pub(crate) use schema_tables::check_final_tables;
 pub(crate) use workload::{Workload, decode_all_lists, parent_key};
 
 /// Percentage of ticks in which the cache is purged.
@@ -135,7 +137,9 @@ pub(crate) struct SimInstance {
     threads: SimThreads,
     lock_links: SimLockLinks,
     lock_agent: Option<ClusterLockAgent>,
-    /// The number of counter clients and log readers that have not stopped.
+    /// The state that the sessions of the SQL layer share, if the workload needs it.
+    sql_state: Option<Arc<InstanceState>>,
+    /// The number of counter clients, schema change clients and log readers that have not stopped.
     background_clients: usize,
     /// Whether gap locks hold against all writers.
     validates_ranges: bool,
@@ -197,6 +201,7 @@ impl SimInstance {
             threads,
             lock_links: SimLockLinks::default(),
             lock_agent: None,
+            sql_state: None,
             background_clients: 0,
             validates_ranges: quorum.mode() == ClusterMode::SingleMaster,
             reads_until: Millis::MAX,
@@ -227,7 +232,8 @@ impl SimInstance {
         instance
     }
     fn start_threads(&mut self, context: &mut SimContext) {
-        let Workload { counters, binary_log, cluster_row_locks, .. } = context.oracle.workload;
+        let Workload { counters, schema_changes, binary_log, cluster_row_locks, .. } =
+            context.oracle.workload;
         self.start_sessions();
         if cluster_row_locks {
             self.start_lock_client();
@@ -236,8 +242,11 @@ impl SimInstance {
             (0..2).for_each(|_| self.start_log_reader());
         }
         if counters {
-            let state = self.start_sql_layer();
+            let state = self.start_cluster_locks();
             self.start_counter_clients(&state, cluster_row_locks);
+        }
+        if schema_changes {
+            self.start_schema_clients();
         }
     }
     fn store(&self, session: Option<usize>) -> EngineStore {

@@ -32,7 +32,7 @@ use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{ChangeFeedItem, InstanceMessage, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
-use crate::instance::{Protection, ReceivedEvents, Workload, check_indexes, parent_key};
+use crate::instance::{Protection, ReceivedEvents, Workload, parent_key};
 
 /// Statistics of one simulation run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,7 +59,10 @@ pub struct SimReport {
     pub ballots: u64,
     /// Number of checkpoints (consistent copies of a storage node's rows) taken for base backups.
     pub checkpoints: u64,
-    pub indexes_built: u64,
+    /// Acknowledged schema changes.
+    pub schema_changes: u64,
+    /// Schema changes that another session rolled back.
+    pub schema_rollbacks: u64,
     /// Acknowledged increments of counters.
     pub increments: u64,
     /// Committed transactions that had read ranges.
@@ -343,9 +346,10 @@ impl Oracle {
         let expected = self.visible_version(key, at).and_then(|(_, value)| value.as_ref());
         assert_eq!(read, expected, "the snapshot {at} of {key:?}");
     }
-    /// Returns whether a snapshot sees a marker for the key's table.
+    /// Returns whether a snapshot sees a marker for the key's table or index.
     fn is_dead(&self, key: &Key, at: &VersionVector) -> bool {
-        key.get(..4).is_some_and(|table| self.visible_version(&marker_key(table), at).is_some())
+        let mut prefixes = [4, 6].into_iter().filter_map(|length| key.get(..length));
+        prefixes.any(|prefix| self.visible_version(&marker_key(prefix), at).is_some())
     }
     /// Asserts that a snapshot read returned the correct version.
     pub(crate) fn check_read(&self, key: &Key, at: &VersionVector, read: Option<&RowVersion>) {
@@ -363,9 +367,9 @@ impl Oracle {
     }
     /// Asserts that a block of rows from a storage node contains the correct versions.
     pub(crate) fn check_block(&self, block: &RowBlock, node: usize) {
-        let inside = |key: &Key| *key >= block.start && block.end.as_ref().is_none_or(|end| key < end);
+        let is_before_end = |key: &&Key| block.end.as_ref().is_none_or(|end| *key < end);
         let mut rows = block.rows.iter().map(|row| (&row.key, &row.versions[0])).peekable();
-        for key in self.versions.keys().filter(|key| inside(key)) {
+        for key in self.versions.range(block.start.clone()..).map(|(key, _)| key).take_while(is_before_end) {
             let row = rows.next_if(|(have, _)| *have == key).map(|(_, version)| version);
             let expected = self.visible_version(key, &block.at);
             let same = read_matches_expected_version(expected, row, block.purged)
@@ -409,10 +413,6 @@ impl Oracle {
     pub(crate) fn committed(&self) -> impl Iterator<Item = &SharedTxn> + Clone {
         let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == TxnOutcome::Commit);
         committed.filter_map(|(txn, _)| self.bodies.get(txn))
-    }
-    /// Asserts that no schema change has missed a commit.
-    pub(crate) fn check_schema_changes(&mut self) {
-        self.counts.indexes_built = check_indexes(self.committed());
     }
     /// Asserts that no row was deleted while a transaction that the deletion had not seen referenced it.
     pub(crate) fn check_no_orphan_rows(&self, rows: &BTreeMap<Key, RowVersion>) {
@@ -505,7 +505,8 @@ impl std::ops::AddAssign for SimReport {
         self.readmitted += other.readmitted;
         self.ballots += other.ballots;
         self.checkpoints += other.checkpoints;
-        self.indexes_built += other.indexes_built;
+        self.schema_changes += other.schema_changes;
+        self.schema_rollbacks += other.schema_rollbacks;
         self.ranges_validated += other.ranges_validated;
         self.purged += other.purged;
         self.increments += other.increments;

@@ -53,10 +53,8 @@ pub struct SimConfig {
     pub fragment_bytes: Option<usize>,
     /// Whether some transactions write keys that no storage node can store.
     pub invalid_keys: bool,
-    /// Clients also write a table whose index is rebuilt meanwhile.
+    /// Clients also write and read tables that others alter, truncate and drop, which leaves dead key ranges.
     pub schema_changes: bool,
-    /// Clients also replace a table, which leaves dead key ranges.
-    pub dead_ranges: bool,
     /// Clients also lock ranges and run SERIALIZABLE transactions.
     pub range_reads: bool,
     /// When multi-master writers send their proposals through another instance.
@@ -94,7 +92,6 @@ impl SimConfig {
             fragment_bytes: None,
             invalid_keys: false,
             schema_changes: false,
-            dead_ranges: false,
             range_reads: false,
             round_sharing: RoundSharing::UnderLoad,
             hot_rows: false,
@@ -153,7 +150,6 @@ impl SimConfig {
             invalid_keys,
             mixed_versions,
             schema_changes,
-            dead_ranges: seed % 5 == 4,
             binary_log: !mixed_versions && seed % 7 == 6,
             round_sharing,
             range_reads,
@@ -250,7 +246,6 @@ impl Simulation {
         }
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
-        workload.dead_ranges = setup.dead_ranges;
         workload.range_reads = setup.range_reads;
         workload.binary_log = setup.binary_log && !setup.checkpoints && !setup.archive;
         // A restored cluster would reuse the incarnation numbers in the lock rows.

@@ -11,6 +11,7 @@ use std::sync::{Arc, Once, atomic};
 use foldhash::HashMap;
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
+use node_schema_change::SessionLocks;
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::column_conversion::{decimal_text, rounded_integer};
 use node_sql_catalog::context::{SessionContext, SessionState};
@@ -19,7 +20,7 @@ use node_sql_catalog::plan::{
     BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
 use node_sql_catalog::session::table_locks::{
-    LockOwnerRegistration, MetadataLockKey, MetadataLockMode, MetadataLockSet,
+    DefinitionWaitGuard, LockOwnerRegistration, MetadataLockKey, MetadataLockMode, MetadataLockSet,
 };
 use node_sql_catalog::storage::catalog_rows::table_version_stamp;
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
@@ -106,6 +107,20 @@ pub(crate) struct QueryEngine {
     _lock_owner: LockOwnerRegistration,
 }
 
+impl SessionLocks for QueryEngine {
+    /// Commits a transaction of this session that has writes, subject to the locks that hold across instances.
+    fn commit(&self, mut txn: Box<dyn StoreTxn>) -> SqlResult<()> {
+        if let Some(cluster) = self.context.instance.cluster_locks.get() {
+            let own = self.context.session.lock().cluster_locks.clone();
+            cluster.guard_commit(&mut *txn, &own, &self.metadata_locks.borrow())?;
+        }
+        Ok(txn.commit()?)
+    }
+    fn register_definition_wait(&self, table: MetadataLockKey) -> Option<DefinitionWaitGuard> {
+        Some(self.metadata_locks.borrow().register_definition_wait(table))
+    }
+}
+
 impl QueryEngine {
     pub(crate) fn open(store: Arc<dyn RowStore>, computed: SystemTableProvider) -> SqlResult<Self> {
         configure_sqlite();
@@ -179,14 +194,6 @@ impl QueryEngine {
         let mut holds = self.metadata_locks.borrow().new_with_same_owner();
         holds.acquire_all(locks, &self.context)?;
         Ok(holds)
-    }
-    /// Commits a transaction of this session that has writes, subject to the locks that hold across instances.
-    pub(crate) fn commit(&self, mut txn: Box<dyn StoreTxn>) -> SqlResult<()> {
-        if let Some(cluster) = self.context.instance.cluster_locks.get() {
-            let own = self.context.session.lock().cluster_locks.clone();
-            cluster.guard_commit(&mut *txn, &own, &self.metadata_locks.borrow())?;
-        }
-        Ok(txn.commit()?)
     }
     pub(crate) fn metadata_lock_count(&self) -> usize {
         self.metadata_locks.borrow().count()

@@ -1,14 +1,8 @@
 //! Execution of DDL statements.
 //!
-//! Each definition of a table or other object is a catalog row, so CREATE, DROP and ALTER are transactions on
-//! those rows. A DML statement commits only if its table's definition is unchanged, so it commits before a
-//! schema change or not at all. A transaction that committed just before the change may not be visible on
-//! this instance yet; [`DdlExecutor::wait_for_earlier_commits`] waits for it
-//! (`docs/rfcs/0015-schema-changes.md`).
-//!
-//! A long schema change uses several transactions, and the last one makes it visible atomically
-//! ([`multi_transaction_ddl`]). The key range of a dropped table or index is recorded in a catalog row called
-//! a *garbage* row, and a background thread disposes of those keys ([`garbage_collection`]).
+//! Each definition of a table or other object is a catalog row, so CREATE, DROP and ALTER are transactions on those
+//! rows. This module validates statements and computes definitions. [`node_schema_change`] makes the changes safe
+//! beside writes, other changes and failures.
 
 mod accounts;
 mod alter;
@@ -17,10 +11,9 @@ mod altered_definition;
 mod check_table;
 mod events;
 mod foreign_keys;
-mod garbage_collection;
-mod multi_transaction_ddl;
 mod partitions;
 mod rebuild;
+mod recovery;
 mod replica_metadata;
 mod stored_programs;
 mod type_change;
@@ -30,21 +23,22 @@ mod volume_settings;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use node_schema_change::{
+    BatchLimits, CatalogSession, ChangeClaim, RunningChange, check_not_changing, decode_table_definition,
+    drop_table, truncate_table,
+};
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::binary_log::is_logging;
 use node_sql_catalog::catalog::{
-    Catalog, DatabaseDef, FIRST_TABLE_ID, ForeignKey, ReferencingForeignKey, TableDef, TableState,
+    Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
 };
 use node_sql_catalog::context::SessionHost;
 use node_sql_catalog::plan::{Ddl, TableName};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::storage::catalog_rows::{
-    KeysPendingDeletion, PendingDdl, all_tables_range, database_key, decode, definition_key, encode,
-    encode_with_format, events_range, next_table_id_key, pending_ddl_key, pending_deletion_key,
-    routines_ranges, scan_all, table_key, tables_range, temporary_table_key, write_table,
+    PendingDdl, all_tables_range, database_key, decode, definition_key, encode, encode_with_format,
+    events_range, routines_ranges, scan_all, table_key, tables_range, temporary_table_key, write_table,
 };
-use node_sql_catalog::storage::format_versions;
 use node_sql_catalog::storage::row_store::{LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -53,22 +47,17 @@ use node_sql_types::time_zone::SqlTimeZone;
 use crate::binary_log::LoggedDdl;
 use crate::connection::QueryEngine;
 use crate::events::last_run_key;
-use crate::session::store::{FIRST_LOCAL_TABLE_ID, SessionStore};
+use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
-
-/// Number of keys read, deleted or written per transaction.
-const BATCH_KEYS: usize = 2_000;
-
-/// Maximum number of retries of a catalog transaction after a conflict.
-const RETRIES_MAX: u32 = 20;
-const DEADLOCK: u16 = 1213;
 
 /// Executes DDL statements against the catalog.
 pub(crate) struct DdlExecutor<'a> {
     pub(crate) store: &'a Arc<dyn RowStore>,
     pub(crate) options: TxnOptions,
     pub(crate) wait: LockWait,
+    /// The session's `lock_wait_timeout`.
+    pub(crate) definition_wait: LockWait,
     /// The instance that runs the statement.
     pub(crate) host: &'a dyn SessionHost,
     pub(crate) administrator: &'a Account,
@@ -96,10 +85,28 @@ pub(crate) struct DdlExecutor<'a> {
     pub(crate) has_garbage: bool,
     /// Ids of the tables on which this statement is running a multi-transaction schema change.
     pub(crate) changing_tables: Vec<u32>,
+    /// The change that the statement is preparing, on which each of its transactions depends.
+    pub(crate) claim: Option<ChangeClaim>,
+    /// For CREATE TABLE ... SELECT: the change that inserts the rows.
+    pub(crate) filled_by: Option<Arc<RunningChange>>,
     pub(crate) logged: Option<LoggedDdl>,
 }
 
-impl DdlExecutor<'_> {
+impl<'a> DdlExecutor<'a> {
+    /// Returns the statement's access to the schema change protocol.
+    pub(crate) fn catalog_session(&self) -> CatalogSession<'a> {
+        CatalogSession {
+            store: &**self.store,
+            instance: &self.engine.context.instance,
+            locks: self.engine,
+            options: self.options.clone(),
+            wait: self.wait,
+            definition_wait: self.definition_wait,
+            limits: BatchLimits::default(),
+            claim: self.claim.clone(),
+        }
+    }
+
     /// Executes a DDL statement and returns the number of affected rows.
     pub(crate) fn run(&mut self, ddl: &Ddl) -> SqlResult<u64> {
         let affected = self.apply(ddl)?;
@@ -117,12 +124,6 @@ impl DdlExecutor<'_> {
             })?;
         }
         Ok(affected)
-    }
-
-    /// Waits until every transaction that committed under a table's old definition is visible on this
-    /// instance. Call this after writing a new definition.
-    fn wait_for_earlier_commits(&self) -> SqlResult<()> {
-        Ok(self.store.wait_for_other_writers(&self.options.killed)?)
     }
 
     fn apply(&mut self, ddl: &Ddl) -> SqlResult<u64> {
@@ -145,15 +146,13 @@ impl DdlExecutor<'_> {
             Ddl::Accounts(change) => self.change_accounts(change)?,
             Ddl::DropDatabase { name, if_exists } => return self.drop_database(name, *if_exists),
             // For CREATE TABLE ... SELECT, the caller inserts the rows.
-            Ddl::CreateTable { table, if_not_exists, select, .. } => {
-                if self.create_table((**table).clone(), *if_not_exists, select.is_some())? {
+            Ddl::CreateTable { table, if_not_exists, .. } => {
+                if self.create_table((**table).clone(), *if_not_exists)? {
                     self.warn_duplicate_indexes(&[], table);
                 }
             }
             Ddl::CreateTableLike { name, like, if_not_exists, temporary } => {
-                let key = table_key(&like.database, &like.table);
-                let model = self
-                    .transaction(|_, txn| decode_table_definition(txn.get(&key, ReadMode::Latest)?, like))?;
+                let model = self.read_definition(like)?;
                 let mut table = TableDef {
                     database: name.database.clone(),
                     name: name.table.clone(),
@@ -169,7 +168,7 @@ impl DdlExecutor<'_> {
                         check.name = format!("{}_chk_{}", name.table, position + 1);
                     }
                 }
-                self.create_table(table, *if_not_exists, false)?;
+                self.create_table(table, *if_not_exists)?;
             }
             Ddl::DropTable { tables, if_exists, temporary: _ } => {
                 self.drop_tables(tables, *if_exists, false)?
@@ -194,7 +193,9 @@ impl DdlExecutor<'_> {
             Ddl::DropEvent { name, if_exists } => self.drop_event(name, *if_exists)?,
             Ddl::Truncate(name) => self.truncate(name)?,
             Ddl::Rename(pairs) => self.rename(pairs)?,
-            Ddl::Alter { table, actions } => return self.alter(table, actions),
+            Ddl::Alter { table, actions, planned_stamp } => {
+                return self.alter(table, actions, *planned_stamp);
+            }
         }
         Ok(0)
     }
@@ -213,19 +214,7 @@ impl DdlExecutor<'_> {
         &mut self,
         mut body: impl FnMut(&mut Self, &mut dyn StoreTxn) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let mut tries = 0;
-        loop {
-            let mut txn = self.store.begin(self.options.clone());
-            let begun = txn.begin_statement().map_err(SqlError::from);
-            let result = match begun.and_then(|()| body(self, &mut *txn)) {
-                Ok(value) if txn.has_writes() => self.engine.commit(txn).map(|()| value),
-                other => other,
-            };
-            match result {
-                Err(error) if error.code == DEADLOCK && tries < RETRIES_MAX => tries += 1,
-                result => return result,
-            }
-        }
+        self.catalog_session().transaction(|txn| body(self, txn))
     }
 
     /// Runs the transaction in which the statement takes effect, and which therefore logs it.
@@ -245,11 +234,7 @@ impl DdlExecutor<'_> {
 
     /// Lets KILL stop a statement between two batches of rows.
     fn check_not_killed(&self) -> SqlResult<()> {
-        if self.options.killed.load(std::sync::atomic::Ordering::Relaxed) {
-            Err(SqlError::interrupted())
-        } else {
-            Ok(())
-        }
+        self.catalog_session().check_not_killed()
     }
 
     // ---- databases ----
@@ -285,8 +270,7 @@ impl DdlExecutor<'_> {
             }
             for (key, row) in &tables {
                 let table: TableDef = decode(row)?;
-                mark_keys_for_garbage_collection(txn, table.id, None)?;
-                txn.delete(key.clone())?;
+                drop_table(txn, &table)?;
                 if table.is_logged {
                     txn.seal(key)?;
                 }
@@ -311,9 +295,8 @@ impl DdlExecutor<'_> {
 
     // ---- tables ----
 
-    /// Creates a table, or returns false if it already exists. `filled` is set for CREATE TABLE ... SELECT:
-    /// the table is then removed if this instance crashes before the selected rows are committed.
-    fn create_table(&mut self, mut table: TableDef, if_not_exists: bool, filled: bool) -> SqlResult<bool> {
+    /// Creates a table, or returns false if it already exists.
+    fn create_table(&mut self, mut table: TableDef, if_not_exists: bool) -> SqlResult<bool> {
         table.temporary.clone_from(&self.temporary);
         self.normalize_partitions(&mut table)?;
         let exists = self.final_transaction(|executor, txn| {
@@ -341,23 +324,9 @@ impl DdlExecutor<'_> {
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
-            table.version = 1;
             table.is_logged = table.temporary.is_none() && is_logging(txn)?;
-            table.state = TableState::Public;
             table.created = u64::try_from(executor.now_micros / 1_000_000).unwrap_or(0);
-
-            if let Some(stored) = &table.temporary {
-                let owned = executor
-                    .pending_ddl_record(&table, &[KeysPendingDeletion { table: table.id, index: None }]);
-                txn.put(temporary_table_key(&table.database, stored), encode(1, &owned)?)?;
-            } else if filled {
-                let unfilled = PendingDdl { created_table: true, ..executor.pending_ddl_record(&table, &[]) };
-                txn.put(pending_ddl_key(table.id), encode(1, &unfilled)?)?;
-                if executor.host.all_instances_support_format(format_versions::UNFILLED_TABLES)? {
-                    table.state = TableState::Unfilled;
-                }
-            }
-            write_table(txn, &table)?;
+            executor.catalog_session().create_table(txn, table, executor.filled_by.as_deref())?;
             Ok(false)
         })?;
         if exists {
@@ -399,19 +368,7 @@ impl DdlExecutor<'_> {
         if self.is_local {
             return Ok(SessionStore::allocate_table_id());
         }
-        let key = next_table_id_key();
-        let row = txn.lock(&key, self.wait)?;
-        // The binary log adds a suffix.
-        let (next, suffix) = match row.as_deref().map(<[u8]>::split_first_chunk) {
-            None => (FIRST_TABLE_ID, &[][..]),
-            Some(Some((id, suffix))) => (u32::from_be_bytes(*id), suffix),
-            Some(None) => return Err(SqlError::internal("a catalog row is corrupt")),
-        };
-        if next >= FIRST_LOCAL_TABLE_ID {
-            return Err(SqlError::new(1005, "Can't create table: the cluster has used all of its table IDs"));
-        }
-        txn.put(key, [&(next + 1).to_be_bytes(), suffix].concat().into())?;
-        Ok(next)
+        self.catalog_session().allocate_table_id(txn)
     }
 
     /// Drops all the tables, or none if one is missing and IF EXISTS is not given.
@@ -423,29 +380,20 @@ impl DdlExecutor<'_> {
                 let table: Option<TableDef> =
                     txn.lock(&key, executor.wait)?.map(|row| decode(&row)).transpose()?;
                 match table {
-                    Some(table) if table.view.is_some() == views => {
-                        wait_if_table_being_populated(&table)?;
-                        found.push((key, table));
-                    }
+                    Some(table) if table.view.is_some() == views => found.push(table),
                     Some(_) if views => {
                         return Err(SqlError::wrong_object_type(&name.database, &name.table, "VIEW"));
                     }
                     Some(_) | None => missing.push(format!("{}.{}", name.database, name.table)),
                 }
             }
-            let locked: Vec<&TableDef> = found.iter().map(|(_, table)| table).collect();
+            let locked: Vec<&TableDef> = found.iter().collect();
             if let Some((child, key)) = executor.find_referencing_table(&locked)? {
                 let key = &child.foreign_keys[key];
                 return Err(referenced_table_error(&key.parent_table, &child, key));
             }
             if missing.is_empty() || if_exists {
-                for (key, table) in found {
-                    mark_keys_for_garbage_collection(txn, table.id, None)?;
-                    txn.delete(key)?;
-                    if let Some(stored) = &table.temporary {
-                        txn.delete(temporary_table_key(&table.database, stored))?;
-                    }
-                }
+                found.iter().try_for_each(|table| drop_table(txn, table))?;
             }
             Ok(missing)
         })?;
@@ -456,11 +404,9 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Truncates a table by giving it a new id, so that the statement need not wait for the old rows to be
-    /// deleted.
     fn truncate(&mut self, name: &TableName) -> SqlResult<()> {
         self.final_transaction(|executor, txn| {
-            let mut table = executor.lock_table(txn, name)?;
+            let table = executor.lock_table(txn, name)?;
             if let Some((child, key)) = executor.find_referencing_table(&[&table])? {
                 let (database, table, key) = (&child.database, &child.name, &child.foreign_keys[key].name);
                 let text = format!(
@@ -468,12 +414,8 @@ impl DdlExecutor<'_> {
                 );
                 return Err(SqlError::new(1701, text));
             }
-            executor.wait_if_schema_change_pending(&table)?;
-            mark_keys_for_garbage_collection(txn, table.id, None)?;
-            table.id = executor.next_table_id(txn)?;
-            table.auto_increment = None;
-            table.version += 1;
-            write_table(txn, &table)
+            let new_id = executor.next_table_id(txn)?;
+            truncate_table(txn, table, new_id)
         })?;
         self.has_garbage = true;
         Ok(())
@@ -490,7 +432,7 @@ impl DdlExecutor<'_> {
                 if old.temporary.is_some() {
                     return Err(SqlError::no_such_table(&from.database, &from.table));
                 }
-                executor.wait_if_schema_change_pending(&old)?;
+                check_not_changing(&old)?;
                 let mut table = old.clone();
                 executor.assign_table_name(txn, &mut table, to)?;
                 table.version += 1;
@@ -573,14 +515,12 @@ impl DdlExecutor<'_> {
         Ok(None)
     }
 
-    /// Locks and returns the latest definition of a base table.
-    fn lock_table(&mut self, txn: &mut dyn StoreTxn, name: &TableName) -> SqlResult<TableDef> {
-        let table =
-            decode_table_definition(txn.lock(&table_key(&name.database, &name.table), self.wait)?, name)?;
-        match table.view {
-            Some(_) => Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE")),
-            None => Ok(table),
-        }
+    fn lock_table(&self, txn: &mut dyn StoreTxn, name: &TableName) -> SqlResult<TableDef> {
+        self.catalog_session().lock_table(txn, name)
+    }
+
+    fn read_definition(&self, name: &TableName) -> SqlResult<TableDef> {
+        self.catalog_session().read_definition(name)
     }
 }
 
@@ -607,16 +547,6 @@ fn reject_external_references(txn: &mut dyn StoreTxn, database: &str) -> SqlResu
 /// Makes the statement wait if the table is still being filled by CREATE TABLE ... SELECT.
 fn wait_if_table_being_populated(table: &TableDef) -> SqlResult<()> {
     if table.state == TableState::Unfilled { Err(SqlError::ddl_wait_timeout(table.id)) } else { Ok(()) }
-}
-
-/// Decodes a table's catalog row. Fails with 1146 if there is none.
-fn decode_table_definition(row: Option<Bytes>, name: &TableName) -> SqlResult<TableDef> {
-    decode(&row.ok_or_else(|| SqlError::no_such_table(&name.database, &name.table))?)
-}
-
-/// Marks the keys of a table, or of one of its indexes, for garbage collection.
-fn mark_keys_for_garbage_collection(txn: &mut dyn StoreTxn, table: u32, index: Option<u32>) -> SqlResult<()> {
-    Ok(txn.put(pending_deletion_key(table, index), encode(1, &KeysPendingDeletion { table, index })?)?)
 }
 
 /// Assigns ids to the columns and indexes of a new table.

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use node_schema_change::check_definition_at_commit;
 use node_sql_catalog::catalog::{
     Catalog, ColumnDef, ColumnDefault, TableDef, TableState, Trigger, TriggerEvent,
 };
@@ -22,8 +23,7 @@ use node_sql_catalog::column_conversion::{
 use node_sql_catalog::context::{SessionState, WarningLevel};
 use node_sql_catalog::plan::{BindParameterSource, InsertKind, Query, Statement, ViewOrPartitionChecks};
 use node_sql_catalog::session::table_locks::MetadataLockMode;
-use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
-use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore};
+use node_sql_catalog::storage::row_store::{Key, LockWait, RowStore};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, DateTime};
@@ -248,15 +248,7 @@ impl<'a> DmlExecutor<'a> {
     /// Makes the commit conditional on the table's definition being unchanged. If `wait` is set, instead
     /// returns an error that makes the statement wait for the running schema change and then retry.
     pub(crate) fn check_definition_at_commit(&self, table: &TableDef, wait: bool) -> SqlResult<()> {
-        let key = definition_key(table);
-        let row = with_txn(&self.engine.slot, |txn| txn.get(&key, ReadMode::Latest))?;
-        if !row.is_some_and(|row| matches_table_version(&row, table)) {
-            return Err(SqlError::stale_definition());
-        }
-        if wait {
-            return Err(SqlError::ddl_wait_timeout(table.id));
-        }
-        with_txn(&self.engine.slot, |txn| txn.add_read_check(&key))
+        with_txn(&self.engine.slot, |txn| Ok(check_definition_at_commit(txn, table, wait)))?
     }
 
     fn warn(&self, error: SqlError) {

@@ -16,7 +16,7 @@ use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, 
 use node_sql_catalog::schema::stored_program::{
     Block, CompiledRoutine, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
 };
-use node_sql_catalog::session::retry::MAX_ATTEMPTS;
+use node_sql_catalog::session::retry::RetryBudget;
 use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
@@ -530,7 +530,7 @@ impl<'p> Interpreter<'p, '_> {
         piece: &SqlFragment,
         mut execute: impl FnMut(&mut Self, &Statement) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let mut tries = 0;
+        let mut retries = RetryBudget::default();
         {
             let mut session = self.runner.context().session.lock();
             session.save_warning_counts();
@@ -544,8 +544,7 @@ impl<'p> Interpreter<'p, '_> {
                 done => break done,
             };
             match failed.retry_reason() {
-                Some(reason) if tries < MAX_ATTEMPTS => {
-                    tries += 1;
+                Some(reason) if retries.allow_retry(reason, self.runner.context()) => {
                     piece.invalidate_plan();
                     self.runner.context().session.lock().reset_for_retry();
                     if let Err(error) = self.runner.prepare_retry(reason) {

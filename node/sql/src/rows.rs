@@ -4,6 +4,7 @@ use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::column_conversion::auto_increment_value;
 use node_sql_catalog::performance_schema::RowIoCounts;
+use node_sql_catalog::schema::indexes::duplicate_entry;
 use node_sql_catalog::schema::multi_valued;
 use node_sql_catalog::storage::catalog_rows::key_after;
 use node_sql_catalog::storage::encoding::{
@@ -95,12 +96,6 @@ pub(crate) fn with_txn<T>(
 }
 
 /// Returns error 1062 for a row that duplicates a key of `index`.
-pub(crate) fn duplicate_entry(table: &TableDef, index: &IndexDef, row: &[Value]) -> SqlError {
-    let parts: Vec<String> =
-        index.columns.iter().map(|&c| row[c].display().unwrap_or_else(|| "NULL".to_owned())).collect();
-    SqlError::duplicate_entry(parts.join("-"), format!("{}.{}", table.name, index.name))
-}
-
 /// Deletes a row and its index entries.
 pub(crate) fn delete_row(
     txn: &mut dyn StoreTxn,

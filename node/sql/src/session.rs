@@ -14,6 +14,7 @@ mod checksum;
 mod cluster_ddl_locks;
 mod commit_groups;
 mod create_table_as;
+mod ddl_locks;
 mod events;
 mod execute;
 mod execute_ddl;
@@ -49,6 +50,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_locks::Mutex;
+use node_schema_change::SessionLocks;
 use node_sql_catalog::accounts::{AccountName, AccountPolicy};
 use node_sql_catalog::catalog::{Catalog, ColumnDef};
 use node_sql_catalog::context::{KillSignal, SessionContext};

@@ -1,6 +1,7 @@
 //! A small in-memory row store for this crate's tests, with versions, snapshots, row locks (including
 //! deadlocks and timeouts), commit-time checks and savepoints. It is single-process and not durable.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -46,6 +47,24 @@ struct MemoryStoreState {
     failures: Mutex<Vec<(StoreError, bool)>>,
     /// Number of commits left before the simulated writer crashes.
     commits_until_crash: Mutex<Option<usize>>,
+}
+
+/// How many transactions to let begin first, and what to run before the next one.
+type Interruption = (usize, Box<dyn FnOnce()>);
+
+thread_local! {
+    static INTERRUPTION: RefCell<Option<Interruption>> = const { RefCell::new(None) };
+}
+
+/// Runs `statement`, and `interruption` before one of its transactions, at a point where no row is locked. Returns
+/// `None` if the statement has no more than `skipped` such points.
+pub(crate) fn interrupt<T>(
+    skipped: usize,
+    interruption: impl FnOnce() + 'static,
+    statement: impl FnOnce() -> T,
+) -> Option<T> {
+    INTERRUPTION.set(Some((skipped, Box::new(interruption))));
+    Some(statement()).filter(|_| INTERRUPTION.take().is_none())
 }
 
 /// An in-memory implementation of the row store.
@@ -108,6 +127,12 @@ impl MemoryStore {
 
 impl RowStore for MemoryStore {
     fn begin(&self, options: TxnOptions) -> Box<dyn StoreTxn> {
+        match INTERRUPTION.take() {
+            Some(later) if !self.0.locks.lock().is_empty() => INTERRUPTION.set(Some(later)),
+            Some((0, interruption)) => interruption(),
+            Some((skipped, interruption)) => INTERRUPTION.set(Some((skipped - 1, interruption))),
+            None => {}
+        }
         Box::new(MemoryTxn {
             store: self.0.clone(),
             owner: LockOwner(self.0.next_txn.fetch_add(1, Ordering::SeqCst)),

@@ -12,7 +12,6 @@ use node_locks::{Oneshot, runtime};
 use node_sql_catalog::storage::row_store::{RowStore, StoreError};
 
 use super::SimInstance;
-use super::schema::SchemaOp;
 use super::statements::ScriptRunner;
 use super::threads::{sleep, with_host};
 use super::workload::{TxnScript, WorkloadOp};
@@ -69,12 +68,8 @@ fn run_session(number: usize, store: &EngineStore, scripted: &Oneshot<TxnScript>
         };
         let result = ScriptRunner::run(number, store, &script);
         pause_max = with_host(|_, context| context.oracle.workload.pause);
-        match (&result, &script.ops[..]) {
-            // Finish a schema change at once, while the commits that it must not miss are still in flight.
-            (Ok(()), [WorkloadOp::Schema(SchemaOp::Begin(change))]) => {
-                (next, pause_max) = (Some(TxnScript::schema(SchemaOp::Finish(*change), script.global)), 1);
-            }
-            (Err(StoreError::Conflict { .. } | StoreError::Deadlock), _)
+        match &result {
+            Err(StoreError::Conflict { .. } | StoreError::Deadlock)
                 if script.autocommit && retries < RETRIES_MAX =>
             {
                 (next, retries) = (Some(script), retries + 1);
@@ -175,6 +170,7 @@ impl SimInstance {
         }
         if !context.oracle.workload.counters
             && !context.oracle.workload.binary_log
+            && !context.oracle.workload.schema_changes
             && self.sessions.iter().all(SimSession::is_idle)
         {
             assert!(self.has_released_everything(), "locks or snapshots remain without a transaction");

@@ -38,10 +38,26 @@ impl SessionHost for SimHost {
         self.0 == ClusterMode::MultiMaster
     }
     fn writer_term(&self) -> u64 {
-        with_host(|instance, _| instance.incarnation)
+        with_host(|instance, _| match instance.mode {
+            ClusterMode::MultiMaster => instance.incarnation,
+            ClusterMode::SingleMaster => instance.writable_stream().map_or(0, |stream| stream.epoch.0),
+        })
     }
-    fn writer_health(&self, _server_id: &str, writer_term: u64) -> InstanceHealth {
-        self.health(writer_term)
+    fn writer_health(&self, server_id: &str, writer_term: u64) -> InstanceHealth {
+        if !self.multi_master() || server_id == self.server_id() {
+            return if writer_term == self.writer_term() {
+                InstanceHealth::Alive
+            } else {
+                InstanceHealth::Gone
+            };
+        }
+        // A restored cluster reuses the incarnation numbers, which are random in production.
+        let name = format!("i-{server_id}");
+        let is_reused = with_host(move |instance, _| {
+            let instances = instance.machine.status().instances;
+            instances.iter().any(|info| info.incarnation == Incarnation(writer_term) && info.name != name)
+        });
+        if is_reused { InstanceHealth::Gone } else { self.health(writer_term) }
     }
     fn all_instances_support_format(&self, version: u8) -> SqlResult<bool> {
         with_host(move |instance, _| format_support(&instance.machine.status().instances, version))
@@ -76,10 +92,19 @@ fn account() -> Account {
 }
 
 impl SimInstance {
-    /// Creates the state that sessions share. In multi-master mode, also starts the agent for cluster locks.
-    pub(super) fn start_sql_layer(&mut self) -> Arc<InstanceState> {
-        let variables = GlobalVariables::new(&InstanceInfo::default()).expect("the defaults are valid");
-        let state = Arc::new(InstanceState::new(Arc::new(SimHost(self.mode)), variables, account()));
+    /// Returns the state that sessions share.
+    pub(super) fn sql_state(&mut self) -> Arc<InstanceState> {
+        let host = SimHost(self.mode);
+        let create = || {
+            let variables = GlobalVariables::new(&InstanceInfo::default()).expect("the defaults are valid");
+            Arc::new(InstanceState::new(Arc::new(host), variables, account()))
+        };
+        self.sql_state.get_or_insert_with(create).clone()
+    }
+
+    /// In multi-master mode, starts the agent for cluster locks. Returns the state that sessions share.
+    pub(super) fn start_cluster_locks(&mut self) -> Arc<InstanceState> {
+        let state = self.sql_state();
         if self.mode == ClusterMode::MultiMaster {
             let process = InstanceProcess { ordinal: self.index as u16, incarnation: self.incarnation };
             let locks = ClusterLocks::new(

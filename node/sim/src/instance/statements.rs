@@ -15,10 +15,8 @@ use node_sql_catalog::storage::row_store::{
 };
 
 use super::binary_log::{APPEND, DELETE_PARENT, INSERT_CHILD, WRITE_PARENT, log_change};
-use super::schema;
 use super::session::{LOCK_WAIT_TIMEOUT, OpenTxn};
 use super::threads::{sleep, with_host};
-use super::truncation;
 use super::workload::{
     CHILDREN, TxnScript, WorkloadOp, append_element, child_key, decode_list, list_row_key, padding_row_key,
     table_end_key, table_start_key,
@@ -135,13 +133,6 @@ impl ScriptRunner<'_> {
                 let savepoint = self.txn.savepoint();
                 self.run_statement(op)?;
                 self.txn.rollback_to(savepoint);
-            }
-            WorkloadOp::Schema(op) => schema::run(op, &mut self.txn, self.store)?,
-            WorkloadOp::ReplaceTable => truncation::replace_table(&mut self.txn)?,
-            WorkloadOp::ReadReplacedTable => {
-                self.take_snapshot()?;
-                let rows = truncation::read_table(&mut self.txn)?;
-                self.check_snapshot_reads(rows)?;
             }
             WorkloadOp::WriteInvalidKey => self.with_record(|txn, _| txn.writes_invalid_key = true),
         }

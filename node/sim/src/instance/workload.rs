@@ -12,7 +12,6 @@ use node_core::locks::LockMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_core::wire::RowVersion;
 
-use super::schema::{self, SchemaOp};
 use crate::Random;
 
 /// How long a transaction can be idle, in microseconds.
@@ -39,11 +38,6 @@ pub(super) enum WorkloadOp {
     DeletePadding(u64),
     /// A write with a key that the row store rejects. The instance proposes it without validating the key.
     WriteInvalidKey,
-    /// A statement on the table whose index is rebuilt.
-    Schema(SchemaOp),
-    /// A replacement of the table of [`super::truncation`], and a plain read of that table.
-    ReplaceTable,
-    ReadReplacedTable,
     /// The client is idle for this many microseconds.
     Think(u64),
     /// A statement that is rolled back to its savepoint.
@@ -74,10 +68,8 @@ pub(crate) struct Workload {
     pub(crate) bulk_bytes: Option<(usize, usize)>,
     /// Whether some transactions write keys that the row store rejects.
     pub(crate) invalid_keys: bool,
-    /// Whether some transactions write or alter a table with an index.
+    /// Whether further clients write, read and alter tables (`super::schema_clients`).
     pub(crate) schema_changes: bool,
-    /// Whether some transactions replace a table that others read.
-    pub(crate) dead_ranges: bool,
     /// Whether some transactions lock ranges or are SERIALIZABLE.
     pub(crate) range_reads: bool,
     /// Whether most transactions are autocommit statements that compete for a few rows.
@@ -104,11 +96,7 @@ pub(super) struct TxnScript {
 
 impl TxnScript {
     pub(super) fn uses_commit_groups(&self) -> bool {
-        self.autocommit
-            && !self.ops.iter().any(|op| matches!(op, WorkloadOp::Schema(_) | WorkloadOp::LockRange(..)))
-    }
-    pub(super) fn schema(op: SchemaOp, global: bool) -> TxnScript {
-        TxnScript { ops: vec![WorkloadOp::Schema(op)], global, autocommit: true, ..TxnScript::default() }
+        self.autocommit && !self.ops.iter().any(|op| matches!(op, WorkloadOp::LockRange(..)))
     }
 }
 
@@ -129,7 +117,6 @@ impl Workload {
                 .then(|| (*pick_random(random, &[20, 100, 300]), *pick_random(random, &[60, 200, 500]))),
             invalid_keys: false,
             schema_changes: false,
-            dead_ranges: false,
             range_reads: false,
             hot_rows: false,
             counters: false,
@@ -153,28 +140,9 @@ impl Workload {
             .map(list_row_key)
             .chain((0..self.padding_rows).map(padding_row_key))
             .chain(children)
-            .chain(schema::keys())
             .collect()
     }
     pub(super) fn random_script(&self, writer: bool, random: &mut Random) -> TxnScript {
-        if self.schema_changes && writer && random.chance(40) {
-            let op = match random.chance(15) {
-                true => SchemaOp::Begin(random.below(1 << 32) as u32),
-                false => SchemaOp::Write(random.below(schema::ROWS)),
-            };
-            return TxnScript::schema(op, random.chance(self.global));
-        }
-        if self.dead_ranges && random.chance(15) {
-            let ops = match writer && random.chance(50) {
-                true => vec![WorkloadOp::ReplaceTable],
-                false => vec![
-                    WorkloadOp::Get(vec![0]),
-                    WorkloadOp::Think(random.below(400_000)),
-                    WorkloadOp::ReadReplacedTable,
-                ],
-            };
-            return TxnScript { ops, global: random.chance(self.global), ..TxnScript::default() };
-        }
         let writes = writer || random.chance(5);
         let autocommit = random.chance(if self.hot_rows { 92 } else { 40 });
         let length = match random.below(20) {
@@ -221,7 +189,7 @@ impl Workload {
     }
     /// Adds range reads and the level SERIALIZABLE to some scripts.
     pub(super) fn add_range_reads(&self, mut script: TxnScript, random: &mut Random) -> TxnScript {
-        if !self.range_reads || script.ops.iter().any(|op| matches!(op, WorkloadOp::Schema(_))) {
+        if !self.range_reads {
             return script;
         }
         let (lists, rows) = (self.lists, self.padding_rows);

@@ -7,8 +7,7 @@ use node_core::ids::TxnOutcome;
 use node_core::wire::RecordedTxnOutcome;
 
 use super::{HEALTHY_PHASE_MS, PROGRESS_TIMEOUT, QUIESCENCE_TIMEOUT, Simulation};
-use crate::instance::check_counters;
-use crate::instance::decode_all_lists;
+use crate::instance::{check_counters, check_final_tables, decode_all_lists};
 use crate::net::MS;
 use crate::oracle::SimReport;
 use crate::storage::SimStorageNode;
@@ -119,6 +118,12 @@ impl Simulation {
     }
 
     pub(super) fn check_final_state(&mut self) -> SimReport {
+        if self.context.oracle.workload.schema_changes {
+            for instance in self.instances.iter_mut().flatten() {
+                instance.enter(&mut self.context, |instance, _| instance.start_schema_cleanup());
+            }
+            self.wait_for_quiescence();
+        }
         if self.context.oracle.workload.binary_log {
             self.instances
                 .iter_mut()
@@ -156,9 +161,11 @@ impl Simulation {
         };
         assert!(self.members().all(same), "the nodes' rows differ");
         self.context.oracle.check_no_orphan_rows(rows);
+        if oracle.workload.schema_changes {
+            check_final_tables(rows);
+        }
         let ends = decode_all_lists(rows);
         let oracle = &mut self.context.oracle;
-        oracle.check_schema_changes();
         oracle.check_read_ranges();
         check_counters(oracle.committed());
         if oracle.workload.binary_log {

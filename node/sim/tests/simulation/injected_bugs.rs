@@ -30,7 +30,9 @@ fn config_exposing(bug: SimBug, mut setup: SimConfig) -> SimConfig {
             (faults.message_loss, faults.node_crash, faults.instance_crash) = (15, 40, 25);
         }
         SimBug::PromiseLostWithDisk => (faults.lost_disk, faults.instance_crash) = (20, 25),
-        SimBug::Core(InjectedBug::BarrierTrustsLease) => setup.schema_changes = true,
+        SimBug::Core(InjectedBug::BarrierTrustsLease | InjectedBug::DeadRangePurgedEarly) => {
+            setup.schema_changes = true;
+        }
         SimBug::Core(
             InjectedBug::LogIgnoresDependencies
             | InjectedBug::LogSkipsSlowCommit

@@ -10,6 +10,7 @@ mod locks_under_faults;
 mod model;
 mod random;
 mod scenarios;
+mod schema_changes;
 
 /// With glibc's allocator, allocation takes a sixth of the simulation's CPU time.
 #[global_allocator]

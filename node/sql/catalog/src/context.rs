@@ -140,8 +140,9 @@ pub struct InstanceState {
     /// Number of tables whose indexes must still be rebuilt for the current collation rules. Updated only
     /// while this instance is a writer.
     pub outdated_tables: AtomicUsize,
-    /// IDs of tables on which a session is running a multi-transaction schema change.
-    pub tables_in_ddl: Mutex<HashSet<u32>>,
+    /// The table ID and [`crate::storage::catalog_rows::PendingDdl::change_id`] of each pending row whose session is
+    /// still working on the change.
+    pub running_schema_changes: Mutex<HashSet<(u32, u64)>>,
     /// Database and name of each table that CREATE TABLE … SELECT is populating.
     pub tables_being_filled: Mutex<HashSet<(String, String)>>,
     pub deadlock_log: Arc<DeadlockLog>,
@@ -178,7 +179,7 @@ impl InstanceState {
             counters: StatusCounters::default(),
             login_cache: PasswordDigestCache::default(),
             outdated_tables: AtomicUsize::default(),
-            tables_in_ddl: Mutex::default(),
+            running_schema_changes: Mutex::default(),
             tables_being_filled: Mutex::default(),
             named_locks: NamedLocks::default(),
             faults: InstanceFaults::default(),

@@ -26,6 +26,7 @@ use node_sql_catalog::schema::indexes::{
     build_index_def, check_key_lengths, check_key_part, column_ordinal, longest_prefix, non_redundant_indexes,
 };
 use node_sql_catalog::schema::multi_valued;
+use node_sql_catalog::storage::catalog_rows::table_version_stamp;
 use node_sql_parser::ast::{
     AlterItem, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName, Query,
     TableElement, TableOptions, ViewOrProgramOptions,
@@ -429,7 +430,11 @@ impl Binder<'_> {
         }
         self.check_constraint_names_unique(&added, Some(table.id))?;
         let actions = self.add_hidden_column_actions(&table, actions)?;
-        Ok(Ddl::Alter { table: TableName::from_table(&table), actions })
+        Ok(Ddl::Alter {
+            table: TableName::from_table(&table),
+            actions,
+            planned_stamp: table_version_stamp(&table),
+        })
     }
 
     /// Returns the hidden generated columns that a functional index needs and the table does not have yet.

@@ -1,15 +1,13 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
-use node_locks::memory_budget::MemoryReservation;
-use node_sql_catalog::catalog::{
-    CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
-};
+use node_schema_change::{CatalogSession, ChangePlan, ChangeSteps, TableChange, check_not_changing};
+use node_sql_catalog::catalog::{CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef};
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
 use node_sql_catalog::schema::fulltext::TokenizerOptions;
 use node_sql_catalog::schema::indexes::{check_key_lengths, longest_prefix};
 use node_sql_catalog::schema::stored_statistics::StoredStatistics;
-use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
-use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
+use node_sql_catalog::storage::catalog_rows::{database_key, table_key, table_version_stamp};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, index_range};
 use node_sql_catalog::storage::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::check_table_definition;
@@ -17,20 +15,14 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::ColumnType;
 
+use super::DdlExecutor;
 use super::alter_algorithm::AlterAlgorithm;
 use super::altered_definition::{apply_alter_actions, is_column_replaced};
-use super::foreign_keys::check_cascades;
-use super::partitions::needs_row_validation;
-use super::{BATCH_KEYS, DdlExecutor, mark_keys_for_garbage_collection, write_table};
+use super::foreign_keys::{check_cascades, references_table};
+use super::partitions::{delete_partition_rows, deleted_rows_condition, needs_row_validation};
 use crate::auto_increment;
 use crate::connection::with_translate_context;
 use crate::dml::current_time;
-use crate::rows::duplicate_entry;
-
-/// The size of the sort buffer for the entries of a new index, which grows while memory is available. They are written
-/// in key order, because random order would thrash the block cache.
-const SORT_BUFFER_BYTES_MIN: usize = 8 << 20;
-const SORT_BUFFER_BYTES_MAX: usize = 128 << 20;
 
 /// The actions of an ALTER TABLE, grouped by how they are executed.
 #[derive(Default)]
@@ -63,22 +55,149 @@ impl<'a> AlterRequest<'a> {
     }
 }
 
-/// An ALTER TABLE in progress, with the old and the new definition.
-struct TableAlteration {
-    old: TableDef,
-    new: TableDef,
-    /// Whether the table is rebuilt by copying its rows to the table id of the new definition.
-    copies: bool,
-    /// Parent tables that are read-only while the rows are validated against new foreign keys.
-    parents: Vec<TableName>,
+/// An ALTER TABLE, or the rebuild of several tables, as steps of the schema change protocol.
+struct AlterSteps<'s, 'a> {
+    executor: &'s mut DdlExecutor<'a>,
+    names: &'s [TableName],
+    request: &'s AlterRequest<'s>,
+    /// The version stamp of the definition against which the request was validated.
+    validated_stamp: Option<u64>,
+    /// If set, the rows are copied to a new table ID. The value says which zero dates they may contain.
+    copying: Option<AllowedZeroDates>,
+    /// The condition for the rows of dropped or truncated partitions, and then their keys.
+    deleted_rows_condition: Option<String>,
+    deleted_rows: Vec<Key>,
+    copied_rows: u64,
+}
+
+impl<'s, 'a> AlterSteps<'s, 'a> {
+    fn new(executor: &'s mut DdlExecutor<'a>, names: &'s [TableName], request: &'s AlterRequest<'s>) -> Self {
+        Self {
+            executor,
+            names,
+            request,
+            validated_stamp: None,
+            copying: Some(AllowedZeroDates::ALL),
+            deleted_rows_condition: None,
+            deleted_rows: Vec::new(),
+            copied_rows: 0,
+        }
+    }
+
+    /// Runs the change, and returns the number of rows copied.
+    fn run(mut self) -> SqlResult<u64> {
+        self.executor.catalog_session().change_tables(&mut self)?;
+        Ok(self.copied_rows)
+    }
+
+    /// Copies rows or builds indexes for a new definition, and validates the rows against it.
+    fn backfill_and_validate(
+        &mut self,
+        old: &TableDef,
+        new: &TableDef,
+        all: &[TableChange],
+    ) -> SqlResult<()> {
+        let (executor, request) = (&mut *self.executor, self.request);
+        if executor.transaction(|_, txn| is_empty(txn, old))? {
+            return Ok(());
+        }
+        executor.check_zero_dates(request)?;
+        if new.id == old.id {
+            executor.catalog_session().build_added_indexes(old, new)?;
+        } else {
+            let mut target = new.clone();
+            if request.is_upgrade {
+                // An earlier release has accepted the rows, even if a constraint's expression now has another result.
+                target.checks.clear();
+            }
+            self.copied_rows +=
+                executor.copy_rows(old, &target, self.copying.unwrap_or(AllowedZeroDates::ALL))?;
+        }
+        if request.partitions.is_some_and(needs_row_validation) {
+            executor.check_rows_have_partitions(new)?;
+        }
+        for key in executor.keys_to_validate(request) {
+            let mut others = all.iter().filter(|table| table.new.is_none()).map(|table| &table.old);
+            let parent = others.find(|table| references_table(key, table)).unwrap_or(new);
+            executor.validate_existing_rows(new, key, parent)?;
+        }
+        if let Some(condition) = &self.deleted_rows_condition {
+            self.deleted_rows = executor.find_matching_rows(new, condition)?;
+        }
+        Ok(())
+    }
+}
+
+impl ChangeSteps for AlterSteps<'_, '_> {
+    fn plan(&mut self, txn: &mut dyn StoreTxn) -> SqlResult<ChangePlan> {
+        let (executor, request) = (&mut *self.executor, self.request);
+        let mut tables: Vec<TableChange> = Vec::new();
+        for name in self.names {
+            let old = executor.lock_table(txn, name)?;
+            self.validated_stamp.map_or(Ok(()), |stamp| check_unchanged(&old, stamp))?;
+            let new = executor.plan_definition(txn, &old, request, self.copying.is_some())?;
+            if let Some(change) = request.partitions {
+                self.deleted_rows_condition = deleted_rows_condition(&old, change)?;
+            }
+            tables.push(TableChange { old, new: Some(new) });
+        }
+        let keys = executor.keys_to_validate(request);
+        for key in keys {
+            if !tables.iter().any(|table| references_table(key, &table.old)) {
+                let name =
+                    TableName { database: key.parent_database.clone(), table: key.parent_table.clone() };
+                let parent = executor.lock_table(txn, &name)?;
+                if parent.needs_index_rebuild() {
+                    return Err(SqlError::ddl_wait_timeout(parent.id));
+                }
+                tables.push(TableChange { old: parent, new: None });
+            }
+        }
+        executor.changing_tables.extend(tables.iter().map(|table| table.old.id));
+        executor.has_garbage = true;
+        let reads_rows = !keys.is_empty()
+            || request.partitions.is_some_and(needs_row_validation)
+            || self.deleted_rows_condition.is_some()
+            || executor.check_zero_dates(request).is_err();
+        Ok(ChangePlan { tables, reads_rows })
+    }
+
+    fn prepare(&mut self, session: &CatalogSession<'_>, tables: &[TableChange]) -> SqlResult<()> {
+        self.executor.claim.clone_from(&session.claim);
+        let result = tables.iter().try_for_each(|TableChange { old, new }| {
+            new.as_ref().map_or(Ok(()), |new| self.backfill_and_validate(old, new, tables))
+        });
+        self.executor.claim = None;
+        result
+    }
+
+    fn adjust(&mut self, txn: &mut dyn StoreTxn, current: &TableDef, new: &mut TableDef) -> SqlResult<()> {
+        delete_partition_rows(txn, new, &self.deleted_rows)?;
+        self.executor.update_dependents(txn, current, new, self.request)
+    }
+
+    fn finish(&mut self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+        self.executor.log_statement(txn)
+    }
+}
+
+/// Makes the statement start again if another schema change has come first.
+fn check_unchanged(table: &TableDef, stamp: u64) -> SqlResult<()> {
+    if table_version_stamp(table) == stamp { Ok(()) } else { Err(SqlError::ddl_wait_timeout(table.id)) }
 }
 
 impl DdlExecutor<'_> {
     /// Executes an ALTER TABLE. All actions take effect in one transaction, after any rows and index entries
     /// have been written.
-    pub(super) fn alter(&mut self, name: &TableName, actions: &[AlterAction]) -> SqlResult<u64> {
-        self.roll_back_change(name, false)?;
+    pub(super) fn alter(
+        &mut self,
+        name: &TableName,
+        actions: &[AlterAction],
+        planned_stamp: u64,
+    ) -> SqlResult<u64> {
         let table = self.read_definition(name)?;
+        check_not_changing(&table)?;
+        check_unchanged(&table, planned_stamp)?;
         if table.view.is_some() {
             return Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE"));
         }
@@ -97,61 +216,29 @@ impl DdlExecutor<'_> {
         // A copy validates the values of virtual columns.
         let needs_rebuild = needs_rebuild || copied && draft.computes_columns_on_read();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
-        let deletes_rows =
-            matches!(request.partitions, Some(PartitionChange::Drop(_) | PartitionChange::Truncate(_)));
-        let logged_later = self.logged.take_if(|_| deletes_rows);
-        let rows = self.change_definition(name, &request, needs_rebuild.then_some(zeros))?;
-        self.logged = logged_later;
-        if let Some(change) = request.partitions {
-            // The other actions of this ALTER TABLE are already committed, so an error here must not cause
-            // the statement to be retried.
-            self.drop_or_truncate_partitions(request.name.unwrap_or(name), change)
-                .map_err(SqlError::without_retry)?;
-        }
+        let steps = AlterSteps::new(self, std::slice::from_ref(name), &request);
+        let copying = needs_rebuild.then_some(zeros);
+        let rows = AlterSteps { validated_stamp: Some(planned_stamp), copying, ..steps }.run()?;
         if request.adds_index() {
             self.warn_duplicate_indexes(&table.indexes, &draft);
         }
         // Like MySQL, report affected rows only for the COPY algorithm.
-        Ok(rows.filter(|_| copied).unwrap_or(0))
+        Ok(if copied { rows } else { 0 })
     }
 
-    /// Rebuilds a table in this release's storage format.
-    pub(super) fn rebuild_table(&mut self, name: &TableName) -> SqlResult<()> {
-        let request = AlterRequest { is_upgrade: true, ..AlterRequest::default() };
-        self.change_definition(name, &request, Some(AllowedZeroDates::ALL)).map(drop)
+    /// Rebuilds tables in this release's storage format, all or none of them.
+    pub(super) fn rebuild_tables(&mut self, names: &[TableName]) -> SqlResult<()> {
+        AlterSteps::new(self, names, &AlterRequest { is_upgrade: true, ..AlterRequest::default() })
+            .run()
+            .map(drop)
     }
 
-    /// Changes a table's definition, and returns the number of rows copied. If `copying` is set, the table is
-    /// rebuilt by copying its rows, and the value says which zero dates they may contain.
-    fn change_definition(
-        &mut self,
-        name: &TableName,
-        request: &AlterRequest<'_>,
-        copying: Option<AllowedZeroDates>,
-    ) -> SqlResult<Option<u64>> {
-        let started = self.transaction(|definer, txn| {
-            let started = definer.begin_alter_table(txn, name, request, copying.is_some())?;
-            if started.is_none() {
-                definer.log_statement(txn)?;
-            }
-            Ok(started)
-        })?;
-        let Some(mut change) = started else { return Ok(None) };
-        let result = self
-            .backfill_and_validate(&mut change, request, copying.unwrap_or(AllowedZeroDates::ALL))
-            .and_then(|rows| {
-                self.final_transaction(|definer, txn| {
-                    definer.finish_alter_table(txn, name, &change, request)
-                })?;
-                Ok(rows)
-            });
-        if result.is_err() {
-            change.parents.iter().chain([name]).for_each(|name| self.cancel_schema_change(name));
-        }
-        result
+    /// Returns the new foreign keys for which every existing row needs a parent.
+    fn keys_to_validate<'r>(&self, request: &'r AlterRequest<'_>) -> &'r [&'r ForeignKey] {
+        if self.foreign_key_checks { &request.keys } else { &[] }
     }
 
-    /// Computes the new definition of a table.
+    /// Applies the request to a table's definition.
     fn target_definition(
         &mut self,
         txn: &mut dyn StoreTxn,
@@ -204,19 +291,15 @@ impl DdlExecutor<'_> {
                 && !self.host.all_instances_support_format(COMPUTED_COLUMNS)?)
     }
 
-    /// Starts an ALTER TABLE. If the change is valid whatever rows the table has, stores the new definition
-    /// immediately. Otherwise makes the table read-only, even if it looks empty, because a commit under the
-    /// old definition may still be in flight.
-    fn begin_alter_table(
+    /// Computes the new definition of a locked table, which has a new ID if the rows must be copied.
+    fn plan_definition(
         &mut self,
         txn: &mut dyn StoreTxn,
-        name: &TableName,
+        old: &TableDef,
         request: &AlterRequest<'_>,
         copies: bool,
-    ) -> SqlResult<Option<TableAlteration>> {
-        let mut old = self.lock_table(txn, name)?;
-        self.wait_if_schema_change_pending(&old)?;
-        let mut new = self.target_definition(txn, &old, request)?;
+    ) -> SqlResult<TableDef> {
+        let mut new = self.target_definition(txn, old, request)?;
         let copies = copies || self.must_store_virtual_columns(&new)?;
         if copies {
             new.columns.iter_mut().for_each(|column| column.is_computed_on_read = false);
@@ -235,92 +318,10 @@ impl DdlExecutor<'_> {
         if new.format_version() > old.format_version() {
             self.require_format_support(new.format_version())?;
         }
-        let mut unfinished = Vec::new();
         if copies {
             new.id = self.next_table_id(txn)?;
-
-            unfinished.push(KeysPendingDeletion { table: new.id, index: None });
-        } else {
-            let built = added_indexes(&old, &new)
-                .map(|index| KeysPendingDeletion { table: old.id, index: Some(index.id) });
-            unfinished.extend(built);
         }
-        let needs_validation = self.foreign_key_checks && !request.keys.is_empty()
-            || request.partitions.is_some_and(needs_row_validation)
-            || self.check_zero_dates(request).is_err();
-        if unfinished.is_empty() && !needs_validation {
-            self.publish_definition(txn, &old, &mut new, request)?;
-            return Ok(None);
-        }
-        // The new index ids stay reserved even if the change fails.
-        old.next_index_id = old.next_index_id.max(new.next_index_id);
-        self.begin_schema_change(txn, &mut old, &unfinished)?;
-        new.version = old.version + 1;
-        Ok(Some(TableAlteration { old, new, copies, parents: Vec::new() }))
-    }
-
-    /// Copies rows or builds indexes for the new definition, and validates the rows against it. Returns the
-    /// number of rows copied.
-    fn backfill_and_validate(
-        &mut self,
-        change: &mut TableAlteration,
-        request: &AlterRequest<'_>,
-        zeros: AllowedZeroDates,
-    ) -> SqlResult<Option<u64>> {
-        self.wait_for_earlier_commits()?;
-        if self.transaction(|_, txn| is_empty(txn, &change.old))? {
-            return Ok(None);
-        }
-        self.check_zero_dates(request)?;
-        let mut rows = None;
-        if change.copies {
-            let mut target = change.new.clone();
-            if request.is_upgrade {
-                // An earlier release has accepted the rows, even if a constraint's expression now has another result.
-                target.checks.clear();
-            }
-            rows = Some(self.copy_rows(&change.old, &target, zeros)?);
-        } else {
-            added_indexes(&change.old, &change.new)
-                .try_for_each(|index| self.build_index(&change.new, index))?;
-        }
-        if request.partitions.is_some_and(needs_row_validation) {
-            self.check_rows_have_partitions(&change.new)?;
-        }
-        if self.foreign_key_checks {
-            for key in &request.keys {
-                self.validate_existing_rows(&change.new, key, &mut change.parents)?;
-            }
-        }
-        Ok(rows)
-    }
-
-    fn finish_alter_table(
-        &mut self,
-        txn: &mut dyn StoreTxn,
-        name: &TableName,
-        change: &TableAlteration,
-        request: &AlterRequest<'_>,
-    ) -> SqlResult<()> {
-        let old = self.lock_table(txn, name)?;
-        self.end_schema_change(txn, &old)?;
-        for parent in &change.parents {
-            let mut parent = self.lock_table(txn, parent)?;
-            self.end_schema_change(txn, &parent)?;
-            parent.state = TableState::Public;
-            parent.version += 1;
-            write_table(txn, &parent)?;
-        }
-        let mut new = change.new.clone();
-        // Referenced tables may have been renamed in the meantime.
-        for key in &mut new.foreign_keys {
-            if let Some(now) = old.foreign_keys.iter().find(|now| now.name == key.name) {
-                key.parent_database.clone_from(&now.parent_database);
-                key.parent_table.clone_from(&now.parent_table);
-                key.parent_columns.clone_from(&now.parent_columns);
-            }
-        }
-        self.publish_definition(txn, &old, &mut new, request)
+        Ok(new)
     }
 
     /// Carries the AUTO_INCREMENT counter over to a rebuilt table, unless the statement sets it explicitly.
@@ -349,24 +350,15 @@ impl DdlExecutor<'_> {
         if last > 0 { Ok(auto_increment::record_used_value(txn, new.id, last)?) } else { Ok(()) }
     }
 
-    /// Replaces the table's old definition with the new one, and marks the rows and index entries that are no
-    /// longer needed for garbage collection.
-    fn publish_definition(
+    /// Carries the counters and statistics over to a table's new definition, gives it its new name, and updates the
+    /// tables that foreign keys connect to it.
+    fn update_dependents(
         &mut self,
         txn: &mut dyn StoreTxn,
         old: &TableDef,
         new: &mut TableDef,
         request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
-        if new.id != old.id {
-            mark_keys_for_garbage_collection(txn, old.id, None)?;
-        }
-        for index in old.indexes.iter().filter(|index| new.id == old.id && !index.primary) {
-            if new.indexes.iter().all(|kept| kept.id != index.id) {
-                mark_keys_for_garbage_collection(txn, old.id, Some(index.id))?;
-            }
-        }
-        self.has_garbage = true;
         self.carry_over_auto_increment(txn, old, new, request)?;
         if new.id != old.id
             && let Some(statistics) = StoredStatistics::load(old.id, &**self.store)?
@@ -381,9 +373,6 @@ impl DdlExecutor<'_> {
             self.assign_table_name(txn, new, to)?;
             self.update_own_constraints(&named, new)?;
         }
-        new.version = old.version + 1;
-        new.state = TableState::Public;
-        write_table(txn, new)?;
         self.update_referencing_tables(txn, old, new)
     }
 
@@ -463,68 +452,6 @@ impl DdlExecutor<'_> {
         }
         Ok(())
     }
-
-    /// Builds an index by sorting and writing its entries for one chunk of the table at a time. The table is
-    /// read-only meanwhile.
-    fn build_index(&mut self, table: &TableDef, index: &IndexDef) -> SqlResult<()> {
-        let mut rest = index_range(table.id, ROW_INDEX);
-        let mut more = true;
-        while more {
-            let mut entries = Vec::new();
-            let (mut bytes, mut memory) = (0, MemoryReservation::default());
-            // The list is copied when it grows, so reserve twice its size.
-            while more
-                && (bytes < SORT_BUFFER_BYTES_MIN
-                    || bytes < SORT_BUFFER_BYTES_MAX && memory.try_reserve_optional(2 * bytes))
-            {
-                self.check_not_killed()?;
-                let rows =
-                    self.transaction(|_, txn| Ok(txn.scan(&rest, false, BATCH_KEYS, ReadMode::Latest)?))?;
-                more = rows.len() == BATCH_KEYS;
-                if let Some((last, _)) = rows.last() {
-                    rest.start = key_after(last);
-                }
-                for (key, row) in rows {
-                    for entry in index_entries(table, index, &decode_row(table, &row)?, &key) {
-                        bytes += entry.key.len() + key.len() + std::mem::size_of::<(IndexEntry, Key)>();
-                        // A clone of the key would keep its whole cache block in memory.
-                        entries.push((entry, Key::copy_from_slice(&key)));
-                    }
-                }
-            }
-            entries.sort_unstable_by(|(one, _), (other, _)| one.key.cmp(&other.key));
-            for batch in entries.chunks(BATCH_KEYS) {
-                self.check_not_killed()?;
-                self.transaction(|definer, txn| definer.write_index_entries(txn, table, index, batch))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn write_index_entries(
-        &mut self,
-        txn: &mut dyn StoreTxn,
-        table: &TableDef,
-        index: &IndexDef,
-        entries: &[(IndexEntry, Key)],
-    ) -> SqlResult<()> {
-        for (entry, key) in entries {
-            if entry.unique && txn.lock(&entry.key, self.wait)?.is_some_and(|other| other != *key) {
-                let row = txn.get(key, ReadMode::Latest)?;
-                let row = row.ok_or_else(|| {
-                    SqlError::internal("an index entry refers to a row that does not exist")
-                })?;
-                return Err(duplicate_entry(table, index, &decode_row(table, &row)?));
-            }
-            txn.put(entry.key.clone(), key.clone())?;
-        }
-        Ok(())
-    }
-}
-
-/// Returns the indexes that `new` has and `old` does not.
-fn added_indexes<'t>(old: &'t TableDef, new: &'t TableDef) -> impl Iterator<Item = &'t IndexDef> {
-    new.indexes.iter().filter(|index| old.indexes.iter().all(|other| other.id != index.id))
 }
 
 fn is_empty(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<bool> {

@@ -1,11 +1,11 @@
 //! Dependencies between definitions. Foreign keys follow renamed tables and columns, and anything that a
 //! foreign key, generated column or CHECK constraint needs cannot be dropped.
 
+use node_schema_change::RowBatches;
 use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, check_identifier_length, column_ordinals};
-use node_sql_catalog::plan::TableName;
 use node_sql_catalog::schema::partitions::Partitioning;
-use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, scan_all, table_key};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, scan_all};
+use node_sql_catalog::storage::encoding::decode_row;
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -93,7 +93,7 @@ impl ColumnRenameMap<'_> {
     }
 }
 
-fn references_table(key: &ForeignKey, table: &TableDef) -> bool {
+pub(super) fn references_table(key: &ForeignKey, table: &TableDef) -> bool {
     key.parent_database == table.database && key.parent_table == table.name
 }
 
@@ -259,11 +259,10 @@ impl DdlExecutor<'_> {
         validate_foreign_key(table, key)?;
         check_cascades(table, key)?;
         let own = key.parent_database == table.database && key.parent_table == table.name;
-        let row = match own {
+        let other = match own {
             true => None,
-            false => txn.lock(&table_key(&key.parent_database, &key.parent_table), self.wait)?,
+            false => self.catalog_session().lock_definition(txn, &key.parent_database, &key.parent_table)?,
         };
-        let other: Option<TableDef> = row.map(|row| decode(&row)).transpose()?;
         let parent = match &other {
             Some(parent) => parent,
             None if own => table,
@@ -361,80 +360,80 @@ impl DdlExecutor<'_> {
         }
         let quoted_name = serde_json::to_vec(&old.name).map_err(SqlError::internal)?;
         let mentions = memchr::memmem::Finder::new(&quoted_name);
+        let is_child = |table: &TableDef| {
+            ![old.id, new.id].contains(&table.id)
+                && table.foreign_keys.iter().any(|key| references_table(key, old))
+        };
         for (_, row) in scan_all(txn, &all_tables_range(), ReadMode::Latest)? {
             if mentions.find(&row).is_none() {
                 continue;
             }
-            let mut child: TableDef = decode(&row)?;
-            if child.id == old.id
-                || child.id == new.id
-                || !child.foreign_keys.iter().any(|key| references_table(key, old))
-            {
+            let child: TableDef = decode(&row)?;
+            if !is_child(&child) || self.updated_child(&child, old, new)?.is_none() {
                 continue;
             }
-            let renamed = ColumnRenameMap { old, new };
-            let (before, name) = (child.foreign_keys.clone(), child.name.clone());
-            let unchanged = child.clone();
-            for key in child.foreign_keys.iter_mut().filter(|key| references_table(key, old)) {
-                let (constraint, columns) = (key.name.clone(), key.parent_columns.clone());
-                renamed.rename_columns(&mut key.parent_columns, |column| {
-                    let text = format!(
-                        "Cannot drop column '{column}': needed in a foreign key constraint '{constraint}' of table '{name}'"
-                    );
-                    SqlError::new(1829, text)
-                })?;
-                if let Some(index) = renamed.dropped_supporting_index(&columns, &key.parent_columns) {
-                    return Err(index_needed_by_foreign_key_error(index));
-                }
-                if let Some(index) = find_unique_key(old, &columns) {
-                    self.check_unique_parent_key(key, new)
-                        .map_err(|_| index_needed_by_foreign_key_error(index))?;
-                }
-                self.check_changed_types(&unchanged, key, new)?;
-                key.parent_database.clone_from(&new.database);
-                key.parent_table.clone_from(&new.name);
-            }
-            if child.foreign_keys != before {
-                child.version += 1;
-                write_table(txn, &child)?;
+            // The child may have been rebuilt or dropped since the scan, which takes no locks.
+            let locked = self.catalog_session().lock_definition(txn, &child.database, child.stored_name())?;
+            let locked = locked.filter(is_child).ok_or_else(|| SqlError::ddl_wait_timeout(child.id))?;
+            if let Some(updated) = self.updated_child(&locked, old, new)? {
+                write_table(txn, &updated)?;
             }
         }
         Ok(())
     }
 
-    /// Checks that every existing row has a parent row for a new foreign key. The child and parent tables
-    /// stay read-only until the schema change ends, and the parent table is added to `frozen`.
+    /// Validates a child table's foreign keys against the new definition of its parent. Returns the child's next
+    /// definition if the keys must change.
+    fn updated_child(
+        &self,
+        unchanged: &TableDef,
+        old: &TableDef,
+        new: &TableDef,
+    ) -> SqlResult<Option<TableDef>> {
+        let mut child = TableDef { version: unchanged.version + 1, ..unchanged.clone() };
+        let renamed = ColumnRenameMap { old, new };
+        let name = &unchanged.name;
+        for key in child.foreign_keys.iter_mut().filter(|key| references_table(key, old)) {
+            let (constraint, columns) = (key.name.clone(), key.parent_columns.clone());
+            renamed.rename_columns(&mut key.parent_columns, |column| {
+                    let text = format!(
+                        "Cannot drop column '{column}': needed in a foreign key constraint '{constraint}' of table '{name}'"
+                    );
+                    SqlError::new(1829, text)
+                })?;
+            if let Some(index) = renamed.dropped_supporting_index(&columns, &key.parent_columns) {
+                return Err(index_needed_by_foreign_key_error(index));
+            }
+            if let Some(index) = find_unique_key(old, &columns) {
+                self.check_unique_parent_key(key, new)
+                    .map_err(|_| index_needed_by_foreign_key_error(index))?;
+            }
+            self.check_changed_types(unchanged, key, new)?;
+            key.parent_database.clone_from(&new.database);
+            key.parent_table.clone_from(&new.name);
+        }
+        Ok((child.foreign_keys != unchanged.foreign_keys).then_some(child))
+    }
+
+    /// Checks that every existing row has a parent row for a new foreign key. Both tables must be read-only.
     pub(super) fn validate_existing_rows(
         &mut self,
         table: &TableDef,
         key: &ForeignKey,
-        frozen: &mut Vec<TableName>,
+        parent: &TableDef,
     ) -> SqlResult<()> {
         let missing = || missing_parent_error(table, key);
-        let name = TableName { database: key.parent_database.clone(), table: key.parent_table.clone() };
-        let parent = if references_table(key, table) {
-            table.clone()
-        } else if frozen.contains(&name) {
-            self.read_definition(&name)?
-        } else {
-            if self.read_definition(&name)?.needs_index_rebuild() {
-                self.rebuild_table(&name)?;
-            }
-            let parent = self.freeze_table(&name)?;
-            frozen.push(name);
-            parent
-        };
-        let index = find_supporting_index(&parent, &column_ordinals(&parent, &key.parent_columns))
+        let index = find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns))
             .ok_or_else(missing)?;
         let columns = column_ordinals(table, &key.columns);
-        let (mut rest, mut batch) = (index_range(table.id, ROW_INDEX), 16);
-        while let Some(rows) = self.read_batch(&mut rest, &mut batch)? {
+        let mut position = RowBatches::of_table(table.id);
+        while let Some(rows) = self.catalog_session().read_batch(&mut position)? {
             self.transaction(|_, txn| {
                 for (_, row) in &rows {
                     let row = decode_row(table, row)?;
                     let values: Vec<_> = columns.iter().map(|column| row[*column].clone()).collect();
                     let orphan = !values.iter().any(|value| value.is_null())
-                        && !has_parent(txn, &parent, index, &values, ReadMode::Latest)?;
+                        && !has_parent(txn, parent, index, &values, ReadMode::Latest)?;
                     if orphan {
                         return Err(missing());
                     }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef, TableState};
+use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_catalog::column_conversion::ColumnConverter;
-use node_sql_catalog::plan::{PartitionChange, TableAccess, TableName};
+use node_sql_catalog::plan::{PartitionChange, TableAccess};
 use node_sql_catalog::schema::partitions::{
     MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionValues, Partitioning, PartitioningFunction,
 };
 use node_sql_catalog::storage::encoding::{decode_row, push_key};
-use node_sql_catalog::storage::row_store::{Key, ReadMode};
+use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::{
     PartitionExpression, analyze_partition_expression, translate_filtered_scan, translate_row_expression,
 };
@@ -20,7 +20,7 @@ use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::{DdlExecutor, write_table};
+use super::DdlExecutor;
 use crate::auto_increment::{largest_used_value, record_used_value};
 use crate::connection::{BindValues, with_translate_context};
 use crate::rows::delete_row;
@@ -244,10 +244,20 @@ impl DdlExecutor<'_> {
         let counted = matches!(new.rule.method, PartitionMethod::Hash | PartitionMethod::Key);
         match change {
             PartitionChange::Remove => return Ok(None),
-            PartitionChange::Repartition(_)
-            | PartitionChange::Rebuild
-            | PartitionChange::Drop(_)
-            | PartitionChange::Truncate(_) => return Ok(Some(new)),
+            PartitionChange::Repartition(_) | PartitionChange::Rebuild | PartitionChange::Truncate(_) => {
+                return Ok(Some(new));
+            }
+            PartitionChange::Drop(_) if counted => {
+                return Err(wrong_partition_type_error("DROP", "RANGE/LIST"));
+            }
+            PartitionChange::Drop(names) => {
+                let dropped = partition_positions(&new, names, "DROP")?;
+                if dropped.len() == new.partitions.len() {
+                    return Err(all_partitions_removed_error());
+                }
+                dropped.iter().rev().for_each(|position| _ = new.partitions.remove(*position));
+                return Ok(Some(new));
+            }
             PartitionChange::Add(more) => {
                 new.partitions.extend(more.iter().cloned());
                 new.explicit_names = true;
@@ -280,37 +290,6 @@ impl DdlExecutor<'_> {
             assign_subpartitions(&mut new.partitions, count)?;
         }
         Ok(Some(new))
-    }
-
-    /// Executes DROP PARTITION and TRUNCATE PARTITION. Other changes are ignored.
-    pub(super) fn drop_or_truncate_partitions(
-        &mut self,
-        name: &TableName,
-        change: &PartitionChange,
-    ) -> SqlResult<()> {
-        let now = |executor: &mut Self| {
-            executor.read_definition(name)?.partitioning.ok_or_else(not_partitioned_error)
-        };
-        match change {
-            PartitionChange::Drop(names) => {
-                let mut new = now(self)?;
-                if matches!(new.rule.method, PartitionMethod::Hash | PartitionMethod::Key) {
-                    return Err(wrong_partition_type_error("DROP", "RANGE/LIST"));
-                }
-                let dropped = partition_positions(&new, names, "DROP")?;
-                if dropped.len() == new.partitions.len() {
-                    return Err(all_partitions_removed_error());
-                }
-                dropped.iter().rev().for_each(|position| _ = new.partitions.remove(*position));
-                self.delete_partitions(name, names, Some(new))
-            }
-            PartitionChange::Truncate(names) if names.is_empty() => {
-                let all: Vec<String> = now(self)?.partitions.into_iter().map(|one| one.name).collect();
-                self.delete_partitions(name, &all, None)
-            }
-            PartitionChange::Truncate(names) => self.delete_partitions(name, names, None),
-            _ => Ok(()),
-        }
     }
 
     fn reorganize_partitions(
@@ -398,44 +377,42 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Deletes the rows of the named partitions and stores the new partitioning, in one transaction.
-    fn delete_partitions(
-        &mut self,
-        name: &TableName,
-        names: &[String],
-        new: Option<Partitioning>,
-    ) -> SqlResult<()> {
-        self.freeze_table(name)?;
-        let deleted = self.final_transaction(|executor, txn| {
-            let mut table = executor.lock_table(txn, name)?;
-            executor.end_schema_change(txn, &table)?;
-            table.state = TableState::Public;
-            let old = table.partitioning.clone().ok_or_else(not_partitioned_error)?;
-            let condition = old.predicate_for_names(&table, names)?;
-            let mut keys = Vec::new();
-            executor.for_each_matching_row(&Arc::new(table.clone()), &condition, "NULL", &mut |row| {
-                if let Value::Bytes(key) = &row[0] {
-                    keys.push(Key::copy_from_slice(key));
-                }
-                Ok(())
-            })?;
-            if let Some(column) = table.auto_increment_column() {
-                let last = largest_used_value(&table, column, txn, ReadMode::Latest)?;
-                record_used_value(txn, table.id, last)?;
+    /// Returns the keys of the rows that match a condition from [`deleted_rows_condition`].
+    pub(super) fn find_matching_rows(&self, table: &TableDef, condition: &str) -> SqlResult<Vec<Key>> {
+        let mut keys = Vec::new();
+        self.for_each_matching_row(&Arc::new(table.clone()), condition, "NULL", &mut |row| {
+            if let Value::Bytes(key) = &row[0] {
+                keys.push(Key::copy_from_slice(key));
             }
-            for key in keys {
-                if let Some(row) = txn.get(&key, ReadMode::Update)? {
-                    delete_row(txn, &table, &key, &decode_row(&table, &row)?)?;
-                }
-            }
-            if let Some(new) = &new {
-                table.partitioning = Some(new.clone());
-            }
-            table.version += 1;
-            write_table(txn, &table)
-        });
-        deleted.inspect_err(|_| self.cancel_schema_change(name))
+            Ok(())
+        })?;
+        Ok(keys)
     }
+}
+
+/// For DROP PARTITION and TRUNCATE PARTITION, returns the SQL condition for the rows to delete.
+pub(super) fn deleted_rows_condition(
+    table: &TableDef,
+    change: &PartitionChange,
+) -> SqlResult<Option<String>> {
+    let (PartitionChange::Drop(names) | PartitionChange::Truncate(names)) = change else { return Ok(None) };
+    let partitioning = table.partitioning.as_ref().ok_or_else(not_partitioned_error)?;
+    let all: Vec<String> = partitioning.partitions.iter().map(|one| one.name.clone()).collect();
+    partitioning.predicate_for_names(table, if names.is_empty() { &all } else { names }).map(Some)
+}
+
+/// Deletes the rows of dropped or truncated partitions. Their AUTO_INCREMENT values stay used.
+pub(super) fn delete_partition_rows(txn: &mut dyn StoreTxn, table: &TableDef, keys: &[Key]) -> SqlResult<()> {
+    if let Some(column) = table.auto_increment_column().filter(|_| !keys.is_empty()) {
+        let last = largest_used_value(table, column, txn, ReadMode::Latest)?;
+        record_used_value(txn, table.id, last)?;
+    }
+    for key in keys {
+        if let Some(row) = txn.get(key, ReadMode::Update)? {
+            delete_row(txn, table, key, &decode_row(table, &row)?)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the columns that partition values are compared with, or one unnamed column for an expression.

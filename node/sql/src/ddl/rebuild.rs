@@ -3,41 +3,32 @@
 
 use std::sync::Arc;
 
+use node_schema_change::RowBatches;
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::column_conversion::{
     ColumnConverter, auto_increment_value, implicit_default, integer_value, parse_default_literal,
 };
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{Query, TableName};
-use node_sql_catalog::storage::catalog_rows::{key_after, table_key};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
+use node_sql_catalog::plan::Query;
+use node_sql_catalog::storage::encoding::decode_row;
 use node_sql_types::charset::Charset;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, format_timestamp_in_zone, parse_datetime_prefix};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
+use super::DdlExecutor;
 use super::check_table::is_valid_for_type;
-use super::{BATCH_KEYS, DEADLOCK, DdlExecutor, RETRIES_MAX, decode_table_definition};
 use crate::dml::{current_time, row_in_time_zone};
 use crate::row_expressions::{RowExpressions, evaluate_on_row};
 use crate::rows::RowWriter;
 use crate::virtual_table::SharedTxnState;
 
-/// Target size of a batch of copied rows.
-const BATCH_BYTES: usize = 4 << 20;
 /// Maximum number of conversion warnings kept during a table rebuild, which is the most that SHOW WARNINGS
 /// returns.
 const WARNINGS_MAX: usize = 1024;
 
 impl DdlExecutor<'_> {
-    /// Reads the latest definition of a table.
-    pub(super) fn read_definition(&mut self, name: &TableName) -> SqlResult<TableDef> {
-        let key = table_key(&name.database, &name.table);
-        self.transaction(|_, txn| decode_table_definition(txn.get(&key, ReadMode::Latest)?, name))
-    }
-
     /// Copies a table's rows to the id of `new`, converting them to that definition, and returns the row
     /// count. `zeros` says which zero dates are allowed.
     pub(super) fn copy_rows(
@@ -56,13 +47,13 @@ impl DdlExecutor<'_> {
             .map(|column| self.plan_type_change(old, column))
             .collect::<SqlResult<Vec<_>>>()?;
         let rules = RowExpressions::for_table(new, self.engine, self.catalog)?;
-        let (mut rest, mut batch, mut number) = (index_range(old.id, ROW_INDEX), 16, 0);
+        let (mut position, mut number) = (RowBatches::of_table(old.id), 0);
         let zero_is_a_value = {
             let session = self.engine.context.session.lock();
             session.variables.sql_mode().contains(SqlMode::NO_AUTO_VALUE_ON_ZERO)
         };
         let mut largest = new.auto_increment.map_or(0, |next| i128::from(next.saturating_sub(1)));
-        while let Some(rows) = self.read_batch(&mut rest, &mut batch)? {
+        while let Some(rows) = self.catalog_session().read_batch(&mut position)? {
             let mut converted = Vec::with_capacity(rows.len());
             for (_, row) in rows {
                 number += 1;
@@ -125,23 +116,6 @@ impl DdlExecutor<'_> {
             self.write_rows(new, &converted)?;
         }
         Ok(number as u64)
-    }
-
-    /// Reads the next batch of rows from a key range. The batch is smaller if the rows are wide. Returns
-    /// `None` at the end of the range.
-    pub(super) fn read_batch(
-        &mut self,
-        rest: &mut KeyRange,
-        batch: &mut usize,
-    ) -> SqlResult<Option<Vec<(Key, bytes::Bytes)>>> {
-        self.check_not_killed()?;
-        let rows = self.transaction(|_, txn| Ok(txn.scan(rest, false, *batch, ReadMode::Latest)?))?;
-        let Some((last, _)) = rows.last() else { return Ok(None) };
-        rest.start = key_after(last);
-        let bytes: usize = rows.iter().map(|(_, row)| row.len()).sum();
-        let fit = BATCH_BYTES * rows.len() / bytes.max(1);
-        *batch = (*batch * 4).min(fit).clamp(1, BATCH_KEYS);
-        Ok(Some(rows))
     }
 
     fn convert_column_value(
@@ -247,11 +221,8 @@ impl DdlExecutor<'_> {
     }
 
     fn write_rows(&mut self, table: &TableDef, rows: &[Vec<Value>]) -> SqlResult<()> {
-        let mut tries = 0;
-        loop {
+        self.catalog_session().owned_transaction(|txn| {
             let slot = SharedTxnState::default();
-            let mut txn = self.store.begin(self.options.clone());
-            txn.begin_statement()?;
             slot.lock().txn = Some(txn);
             let writer = RowWriter {
                 store: &**self.store,
@@ -263,16 +234,9 @@ impl DdlExecutor<'_> {
             };
             let write =
                 |row: &Vec<Value>| writer.insert(row, &|| Ok(()))?.map(drop).map_err(|found| found.error);
-            let written = rows.iter().try_for_each(write);
-            let txn = slot.lock().txn.take();
-            let result = match (written, txn) {
-                (Ok(()), Some(txn)) => txn.commit().map_err(SqlError::from),
-                (written, _) => written,
-            };
-            match result {
-                Err(error) if error.code == DEADLOCK && tries < RETRIES_MAX => tries += 1,
-                result => return result,
-            }
-        }
+            rows.iter().try_for_each(write)?;
+            let txn = slot.lock().txn.take().ok_or_else(|| SqlError::internal("no open transaction"))?;
+            Ok((txn, ()))
+        })
     }
 }

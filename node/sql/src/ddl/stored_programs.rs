@@ -1,5 +1,6 @@
 //! CREATE, ALTER and DROP for stored procedures, functions and triggers.
 
+use node_schema_change::check_not_changing;
 use node_sql_catalog::accounts::GrantLevel;
 use node_sql_catalog::catalog::{Routine, RoutineCharacteristics, TableDef, Trigger};
 use node_sql_catalog::plan::TableName;
@@ -104,7 +105,6 @@ impl DdlExecutor<'_> {
                 }
             }
             let mut table = executor.lock_table(txn, table)?;
-            executor.wait_if_schema_change_pending(&table)?;
             let position = match beside {
                 None => table.triggers.len(),
                 Some((follows, name)) => {
@@ -140,7 +140,6 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<()> {
         self.final_transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
-            executor.wait_if_schema_change_pending(&table)?;
             for (column, histogram) in &histograms {
                 table.histograms.retain(|(other, _)| other != column);
                 table
@@ -161,7 +160,7 @@ impl DdlExecutor<'_> {
                 }
                 let Some(row) = txn.lock(&key, executor.wait)? else { continue };
                 let mut table: TableDef = decode(&row)?;
-                executor.wait_if_schema_change_pending(&table)?;
+                check_not_changing(&table)?;
                 table.triggers.retain(|trigger| trigger.name != name);
                 table.version += 1;
                 write_table(txn, &table)?;

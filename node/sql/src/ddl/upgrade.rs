@@ -35,7 +35,7 @@ impl DdlExecutor<'_> {
             // Another writer has rebuilt it.
             return Ok(false);
         }
-        match self.rebuild_table(&name) {
+        match self.rebuild_tables(&[name]) {
             Err(error) if matches!(error.retry_reason(), Some(RetryReason::TableInDdl(_))) => Ok(false),
             done => done.map(|()| true),
         }

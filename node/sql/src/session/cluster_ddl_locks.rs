@@ -7,22 +7,19 @@
 
 use std::collections::BTreeMap;
 
-use node_sql_catalog::catalog::{Catalog, ForeignKey};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
+use node_sql_catalog::plan::{Ddl, TableName};
 use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_sql_catalog::session::table_locks::MetadataLockSet;
 use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::SqlResult;
 
 use super::Session;
+use super::ddl_locks::parent_name;
 
 /// Error 1030, which includes a volume that refuses writes because its disks are full.
 pub(super) const ER_GET_ERRNO: u16 = 1030;
-
-fn parent_name(key: &ForeignKey) -> (String, String) {
-    (key.parent_database.clone(), key.parent_table.clone())
-}
 
 impl Session {
     /// Locks the tables that a DDL statement changes on all instances. Returns `None` if the statement needs no
@@ -31,9 +28,10 @@ impl Session {
         &self,
         ddl: &Ddl,
         changed: &[TableName],
+        parents: &[TableName],
     ) -> SqlResult<Option<(MetadataLockSet, ClusterTableLock)>> {
         self.lock_for_schema_change(
-            || self.schema_change_targets(ddl, changed),
+            || self.schema_change_targets(ddl, changed, parents),
             matches!(ddl, Ddl::Alter { .. }),
         )
     }
@@ -82,40 +80,34 @@ impl Session {
 
     /// Returns the tables to lock, or none if the statement changes no existing table. A table that is related
     /// by a foreign key is included, because its writers depend on the changed table's definition.
-    fn schema_change_targets(&self, ddl: &Ddl, changed: &[TableName]) -> SqlResult<Vec<TableLockTarget>> {
-        let view = self.schema_view();
-        let changed: Vec<(String, String)> =
-            changed.iter().map(|name| (name.database.clone(), name.table.clone())).collect();
-        let mut related = Vec::new();
-        match ddl {
-            // Creating a child table updates the stored definitions of its parent tables.
-            Ddl::CreateTable { table, .. } if view.table(&table.database, &table.name)?.is_none() => {
-                related.extend(table.foreign_keys.iter().map(parent_name));
-            }
-            Ddl::CreateTable { .. } | Ddl::CreateTableLike { .. } => return Ok(Vec::new()),
-            Ddl::Alter { actions, .. } => {
-                for action in actions {
-                    if let AlterAction::AddForeignKey(key) = action {
-                        related.push(parent_name(key));
-                    }
-                }
-            }
-            _ => {}
+    fn schema_change_targets(
+        &self,
+        ddl: &Ddl,
+        changed: &[TableName],
+        parents: &[TableName],
+    ) -> SqlResult<Vec<TableLockTarget>> {
+        if parents.is_empty() && matches!(ddl, Ddl::CreateTable { .. } | Ddl::CreateTableLike { .. }) {
+            return Ok(Vec::new());
         }
+        let view = self.schema_view();
+        let mut related = parents.to_vec();
         let mut is_needed = !related.is_empty();
-        for (database, name) in &changed {
-            let Some(table) = view.table(database, name)?.filter(|table| table.temporary.is_none()) else {
+        for name in changed {
+            let Some(table) =
+                view.table(&name.database, &name.table)?.filter(|table| table.temporary.is_none())
+            else {
                 continue;
             };
             is_needed = true;
             related.extend(table.foreign_keys.iter().map(parent_name));
             let children = view.referencing_foreign_keys(&table)?;
-            related.extend(
-                children.iter().map(|child| (child.table.database.clone(), child.table.name.clone())),
-            );
+            related.extend(children.iter().map(|child| TableName::from_table(&child.table)));
         }
-        let related = related.into_iter().map(|name| (name, false));
-        let all: BTreeMap<_, _> = related.chain(changed.into_iter().map(|name| (name, true))).collect();
+        let all = related
+            .into_iter()
+            .map(|name| (name, false))
+            .chain(changed.iter().map(|name| (name.clone(), true)));
+        let all: BTreeMap<_, _> = all.map(|(name, write)| ((name.database, name.table), write)).collect();
         let target = |((database, table), write)| TableLockTarget { database, table, write };
         Ok(all.into_iter().filter(|_| is_needed).map(target).collect())
     }

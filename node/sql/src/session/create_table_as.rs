@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
+use node_schema_change::RunningChange;
+use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::plan::{CreateTableSelect, Insert, InsertSource, Statement, TableName};
-use node_sql_catalog::storage::catalog_rows::{pending_ddl_key, write_table};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
@@ -22,6 +22,7 @@ use crate::dml::DmlResult;
 pub(super) struct CreateTableSelectGuard {
     instance: Arc<InstanceState>,
     name: (String, String),
+    pub(super) change: Arc<RunningChange>,
 }
 
 impl Drop for CreateTableSelectGuard {
@@ -34,22 +35,25 @@ impl Session {
     pub(super) fn register_unfilled_table(&self, table: &TableDef) -> CreateTableSelectGuard {
         let (instance, name) = (self.context.instance.clone(), (table.database.clone(), table.name.clone()));
         instance.tables_being_filled.lock().insert(name.clone());
-        CreateTableSelectGuard { instance, name }
+        CreateTableSelectGuard { change: Arc::new(RunningChange::new(&instance)), instance, name }
     }
 
-    /// Inserts the selected rows into the new table. The table is dropped if that fails. `logged` is `None` for a
-    /// temporary table.
+    /// Inserts the selected rows into the new table. The table is dropped if that fails. `permanent` is `None` for
+    /// a temporary table.
     pub(super) fn populate_table(
         &mut self,
         table: &TableDef,
         select: &CreateTableSelect,
-        logged: Option<LoggedDdl>,
+        permanent: Option<(LoggedDdl, CreateTableSelectGuard)>,
         values: BindValues<'_>,
     ) -> SqlResult<DmlResult> {
         let (database, name) = (table.database.clone(), table.name.clone());
         self.catalog_at_plan = self.store.catalog_version();
-        let view =
-            if logged.is_none() { self.schema_view() } else { self.schema_view().without_temporary_tables() };
+        let view = if permanent.is_none() {
+            self.schema_view()
+        } else {
+            self.schema_view().without_temporary_tables()
+        };
         let created = view.table(&database, &name)?;
         let created = created.ok_or_else(|| SqlError::no_such_table(&database, &name))?;
         let insert = Statement::Insert(Insert {
@@ -61,7 +65,7 @@ impl Session {
             replace_filter: None,
             write_filter: None,
         });
-        let Some(logged) = logged else {
+        let Some((logged, guard)) = permanent else {
             let filled = self.execute_dml(&insert, values);
             if filled.is_err() {
                 self.drop_temporary_tables(&[TableName { database, table: name }], true, true)?;
@@ -71,27 +75,31 @@ impl Session {
         // One transaction inserts the rows and makes the table visible.
         self.start_transaction(Some(false));
         let filled = self.execute_dml(&insert, values).and_then(|changed| {
-            self.publish_filled_table(&created, &logged)?;
+            self.publish_filled_table(&created, &logged, &guard.change)?;
             self.commit()?;
             Ok(changed)
         });
         if filled.is_err() {
             self.reset_transaction();
-            self.with_ddl_executor(|executor| executor.drop_unfilled_table(created.id))?;
+            return self.with_ddl_executor(|executor| {
+                executor.drop_unfilled_table(&guard.change, created.id);
+                filled
+            });
         }
         filled
     }
 
-    fn publish_filled_table(&self, table: &TableDef, logged: &LoggedDdl) -> SqlResult<()> {
-        let mut slot = self.slot.lock();
-        let txn = slot.txn.as_mut().ok_or_else(|| SqlError::internal("no open transaction"))?;
-        txn.delete(pending_ddl_key(table.id))?;
-        if table.state == TableState::Unfilled {
-            write_table(
-                &mut **txn,
-                &TableDef { state: TableState::Public, version: table.version + 1, ..table.clone() },
-            )?;
-        }
-        logged.log(&mut **txn, &self.context)
+    fn publish_filled_table(
+        &mut self,
+        table: &TableDef,
+        logged: &LoggedDdl,
+        change: &RunningChange,
+    ) -> SqlResult<()> {
+        self.with_ddl_executor(|executor| {
+            let mut slot = executor.engine.slot.lock();
+            let txn = slot.txn.as_mut().ok_or_else(|| SqlError::internal("no open transaction"))?;
+            executor.catalog_session().publish_filled_table(&mut **txn, change, table)?;
+            logged.log(&mut **txn, &executor.engine.context)
+        })
     }
 }

@@ -3,18 +3,18 @@
 use std::cell::RefCell;
 
 use node_sql_catalog::accounts::{Grant, GrantLevel, Privileges};
-use node_sql_catalog::catalog::Routine;
+use node_sql_catalog::catalog::{Catalog, Routine};
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::Statement;
-use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, TableName};
-use node_sql_catalog::storage::row_store::TxnOptions;
+use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, Statement, TableName};
+use node_sql_catalog::storage::catalog_rows::table_version_stamp;
+use node_sql_catalog::storage::row_store::{LockWait, TxnOptions};
 use node_sql_frontend::is_committing_ddl;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::locks::ddl_targets;
 use super::{ResultSink, Session};
 use crate::binary_log::LoggedDdl;
-use crate::connection::BindValues;
+use crate::connection::{BindValues, translate_in_session};
 use crate::ddl::DdlExecutor;
 use crate::dml::DmlResult;
 
@@ -61,7 +61,9 @@ impl Session {
             return Err(SqlError::read_only_server());
         }
         let _holds = if temporary || is_local { None } else { Some(self.lock_ddl_targets(ddl)?) };
-        let _filling = match ddl {
+        let replanned = if stored.is_none() { self.replan_outdated_alter(ddl)? } else { None };
+        let ddl = replanned.as_ref().unwrap_or(ddl);
+        let filling = match ddl {
             Ddl::CreateTable { table, select: Some(_), .. } if !temporary => {
                 Some(self.register_unfilled_table(table))
             }
@@ -84,6 +86,7 @@ impl Session {
                 // CREATE TABLE ... SELECT takes effect with its rows.
                 executor.logged =
                     logged.take_if(|_| !matches!(ddl, Ddl::CreateTable { select: Some(_), .. }));
+                executor.filled_by = filling.as_ref().map(|guard| guard.change.clone());
                 let affected = executor.run(ddl)?;
                 Ok((affected, executor.notes.is_empty()))
             })?,
@@ -91,7 +94,7 @@ impl Session {
         if let Ddl::CreateTable { table, select: Some(select), .. } = ddl
             && created
         {
-            let changed = self.populate_table(table, select, logged, values)?;
+            let changed = self.populate_table(table, select, logged.zip(filling), values)?;
             return self.complete_dml(changed, sink);
         }
         if let Ddl::CreateRoutine { routine, .. } = ddl {
@@ -113,6 +116,21 @@ impl Session {
             _ => String::new(),
         };
         self.complete_dml(DmlResult { affected, info, ..DmlResult::default() }, sink)
+    }
+
+    /// Plans an ALTER TABLE again if its table has changed while it waited for its locks. Unlike a retry, this keeps
+    /// the locks.
+    fn replan_outdated_alter(&self, ddl: &Ddl) -> SqlResult<Option<Ddl>> {
+        let Ddl::Alter { table, planned_stamp, .. } = ddl else { return Ok(None) };
+        let view = self.schema_view();
+        let current = view.table(&table.database, &table.table)?;
+        if current.is_some_and(|table| table_version_stamp(&table) == *planned_stamp) {
+            return Ok(None);
+        }
+        match translate_in_session(&self.context, &self.ddl_text, &view)?.statement {
+            Statement::Ddl(ddl) => Ok(Some(ddl)),
+            _ => Err(SqlError::stale_definition()),
+        }
     }
 
     /// Returns the error for a statement that could not be planned. MySQL commits the open transaction as soon as it
@@ -159,6 +177,7 @@ impl Session {
             // Metadata locks already exclude other instances, so a rebuild needs no round trip for each row.
             options: TxnOptions { read_only: false, cluster_row_locks: false, ..self.txn_options() },
             wait: self.lock_wait(),
+            definition_wait: LockWait::UpTo(self.metadata_lock_timeout()),
             host: &*self.context.instance.host,
             administrator: &administrator,
             notes: Vec::new(),
@@ -173,13 +192,11 @@ impl Session {
             is_local: false,
             has_garbage: false,
             changing_tables: Vec::new(),
+            claim: None,
+            filled_by: None,
             logged: None,
         };
         let result = body(&mut executor);
-        if !executor.changing_tables.is_empty() {
-            let mut changing = self.context.instance.tables_in_ddl.lock();
-            executor.changing_tables.iter().for_each(|table| _ = changing.remove(table));
-        }
         if result.is_err() {
             self.schedule_failed_ddl_cleanup(&executor.changing_tables);
         }

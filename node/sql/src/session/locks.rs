@@ -4,11 +4,11 @@
 //! Otherwise they apply only among the sessions of one instance. A lock on a replica cannot block the writer,
 //! so a session with read locks there reads from a single snapshot until it unlocks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
+use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{AlterAction, Ddl, LockStatement, LockedTable, Statement, TableName};
 use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
@@ -41,12 +41,10 @@ impl ExplicitLocks {
     pub(super) fn has_table_locks(&self) -> bool {
         self.tables.is_some() || self.changes.is_some()
     }
-}
-
-/// The locks of one DDL statement. Dropping the value releases them.
-pub(super) struct DdlLocks {
-    _local: MetadataLockSet,
-    _cluster: Option<(MetadataLockSet, ClusterTableLock)>,
+    /// Returns whether the session holds FLUSH TABLES WITH READ LOCK.
+    pub(super) fn has_global_read_lock(&self) -> bool {
+        self.changes.is_some()
+    }
 }
 
 /// The resolved form of LOCK TABLES: the tables that the session may use, and the locks that this requires.
@@ -327,65 +325,8 @@ impl Session {
 
     // ---- DDL ----
 
-    /// Takes exclusive metadata locks on the objects that a DDL statement changes.
-    pub(super) fn lock_ddl_targets(&mut self, ddl: &Ddl) -> SqlResult<DdlLocks> {
-        if self.explicit_locks.changes.is_some() {
-            return Err(SqlError::conflicting_read_lock());
-        }
-        self.lock_new_names_in_cluster(ddl)?;
-        let mut all = self.tables_changed_by(ddl)?;
-        let cluster = self.lock_ddl_targets_in_cluster(ddl, &all)?;
-        if cluster.is_some() {
-            // The cluster lock includes the metadata locks on this instance.
-            all.clear();
-        }
-        // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.
-        let names: BTreeSet<(&str, &str)> = all.iter().map(|it| (&*it.database, &*it.table)).collect();
-        let mut places = vec![
-            (MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::Write),
-            (MetadataLockKey::GLOBAL_DDL, MetadataLockMode::Write),
-        ];
-        places.extend(
-            names.into_iter().map(|(database, table)| {
-                (MetadataLockKey::table(database, table), MetadataLockMode::Exclusive)
-            }),
-        );
-        let mut holds = self.engine.acquire_explicit_locks(&places)?;
-        if matches!(ddl, Ddl::Alter { .. }) {
-            // The table stays readable while it is rebuilt.
-            holds.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
-        }
-        Ok(DdlLocks { _local: holds, _cluster: cluster })
-    }
-
-    fn tables_changed_by(&self, ddl: &Ddl) -> SqlResult<Vec<TableName>> {
-        let (mut all, view) = (ddl_targets(ddl), self.schema_view());
-        match ddl {
-            Ddl::DropDatabase { name, .. } => {
-                all.extend(view.tables(name)?.iter().map(|table| TableName::from_table(table)));
-                let filling = self.context.instance.tables_being_filled.lock().clone();
-                let own = filling.into_iter().filter(|(database, _)| database == name);
-                all.extend(own.map(|(database, table)| TableName { database, table }));
-            }
-            Ddl::DropTrigger { database, name, .. } => {
-                let mut tables = view.tables(database)?;
-                tables.retain(|table| table.triggers.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
-                all.extend(tables.iter().map(|table| TableName::from_table(table)));
-            }
-            // Applications run CREATE TABLE IF NOT EXISTS while others use the table.
-            Ddl::CreateTable { select: None, .. } | Ddl::CreateTableLike { .. } => {
-                let existing = view.permanent_table(&all[0].database, &all[0].table)?;
-                if existing.is_some_and(|table| table.state != TableState::Unfilled) {
-                    all.clear();
-                }
-            }
-            _ => {}
-        }
-        Ok(all)
-    }
-
     /// Under LOCK TABLES, locks the new names of renamed tables on the other instances.
-    fn lock_new_names_in_cluster(&mut self, ddl: &Ddl) -> SqlResult<()> {
+    pub(super) fn lock_new_names_in_cluster(&mut self, ddl: &Ddl) -> SqlResult<()> {
         let is_locked = !self.explicit_locks.cluster_tables.is_empty();
         let Some(cluster) = self.context.instance.cluster_locks.get().filter(|_| is_locked) else {
             return Ok(());
@@ -451,7 +392,7 @@ impl Session {
         let Some(holds) = &mut self.explicit_locks.tables else { return Ok(()) };
         let renamed: Vec<(&TableName, Option<&TableName>)> = match ddl {
             Ddl::Rename(pairs) => pairs.iter().map(|(from, to)| (from, Some(to))).collect(),
-            Ddl::Alter { table, actions } => {
+            Ddl::Alter { table, actions, .. } => {
                 let to = actions.iter().filter_map(|action| match action {
                     AlterAction::RenameTable(to) => Some((table, Some(to))),
                     _ => None,
@@ -520,7 +461,7 @@ pub(super) fn ddl_targets(ddl: &Ddl) -> Vec<TableName> {
         Ddl::CreateTrigger { table, .. } => vec![table.clone()],
         Ddl::DropTable { tables, .. } | Ddl::DropView { views: tables, .. } => tables.clone(),
         Ddl::Rename(pairs) => pairs.iter().flat_map(|(from, to)| [from.clone(), to.clone()]).collect(),
-        Ddl::Alter { table, actions } => {
+        Ddl::Alter { table, actions, .. } => {
             let renamed = actions.iter().filter_map(|action| match action {
                 AlterAction::RenameTable(to) => Some(to.clone()),
                 _ => None,

@@ -105,7 +105,7 @@ impl SessionManager {
     /// Marks a table as having a schema change in progress on this instance.
     #[cfg(test)]
     pub(crate) fn simulate_schema_change(&self, table: u32) {
-        self.instance.tables_in_ddl.lock().insert(table);
+        self.instance.running_schema_changes.lock().insert((table, 0));
     }
     /// Returns the number of sessions waiting for a metadata lock.
     #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use node_locks::memory_budget;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
 use node_sql_catalog::plan::StatementPlan;
-use node_sql_catalog::session::retry::MAX_ATTEMPTS;
+use node_sql_catalog::session::retry::RetryBudget;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
 use node_sql_parser::lexer::unexpected_parameter_error;
@@ -83,19 +83,14 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         self.context.session.lock().begin_retry_scope();
-        let mut tries = 0;
+        let mut retries = RetryBudget::default();
         let result = loop {
             let failed = match self.run_once(sql, bound, sink) {
                 Err(failed) => failed,
                 done => break done,
             };
             match failed.retry_reason() {
-                Some(reason) if tries < MAX_ATTEMPTS => {
-                    tries += 1;
-                    if reason == RetryReason::StalePlan && tries > 1 {
-                        // A new definition is readable shortly before the catalog version changes.
-                        self.interrupt.kill.wait(Duration::from_millis(2 << tries));
-                    }
+                Some(reason) if retries.allow_retry(reason, &self.context) => {
                     self.plans.remove(sql);
                     self.context.session.lock().reset_for_retry();
                     if let Err(error) = self.prepare_retry(reason) {
@@ -196,13 +191,13 @@ impl Session {
         }
     }
 
+    pub(super) fn metadata_lock_timeout(&self) -> Duration {
+        Duration::from_secs(self.context.session.lock().variables.get_int("lock_wait_timeout").unsigned_abs())
+    }
+
     /// Waits for a table's schema change to finish, for up to `lock_wait_timeout`.
-    fn wait_for_table(&mut self, table: u32) -> SqlResult<()> {
-        let (kill, timeout) = {
-            let session = self.context.session.lock();
-            let seconds = session.variables.get_int("lock_wait_timeout").unsigned_abs();
-            (session.kill.clone(), Duration::from_secs(seconds))
-        };
+    pub(super) fn wait_for_table(&mut self, table: u32) -> SqlResult<()> {
+        let (timeout, kill) = (self.metadata_lock_timeout(), self.context.session.lock().kill.clone());
         let instance = self.context.instance.clone();
         let connection = self.context.session.lock().connection_id;
         let _waits = instance.table_locks.register_ddl_wait(connection);

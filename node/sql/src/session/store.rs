@@ -28,7 +28,7 @@ use local_rows::LocalRows;
 use txn::SessionTxn;
 
 /// Local tables have the highest IDs below [`HIDDEN_ROW_COUNTER_FLAG`]. The volume counts its IDs up from 16.
-pub(crate) const FIRST_LOCAL_TABLE_ID: u32 = 0x7800_0000;
+pub(crate) const FIRST_LOCAL_TABLE_ID: u32 = node_schema_change::TABLE_ID_LIMIT;
 /// The number of keys that the planner's statistics are based on.
 const SAMPLE_KEYS: usize = 16;
 

@@ -77,14 +77,18 @@ impl Session {
                     temporary: *temporary,
                 })
             }
-            Ddl::Alter { table, actions } => match self.stored_name(table) {
+            Ddl::Alter { table, actions, planned_stamp } => match self.stored_name(table) {
                 Some(stored) => {
                     let taken =
                         rename_target(actions).filter(|to| *to != table && self.stored_name(to).is_some());
                     if let Some(to) = taken {
                         return Err(SqlError::table_exists(&to.table));
                     }
-                    Some(Ddl::Alter { table: stored, actions: actions.clone() })
+                    Some(Ddl::Alter {
+                        table: stored,
+                        actions: actions.clone(),
+                        planned_stamp: *planned_stamp,
+                    })
                 }
                 None => None,
             },
@@ -94,7 +98,7 @@ impl Session {
 
     /// Updates the session's name for a temporary table after ALTER TABLE ... RENAME.
     pub(super) fn track_temporary_rename(&mut self, ddl: &Ddl) {
-        let Ddl::Alter { table, actions } = ddl else { return };
+        let Ddl::Alter { table, actions, .. } = ddl else { return };
         let Some(to) = rename_target(actions) else { return };
         let mut session = self.context.session.lock();
         if let Some(stored) = session.temporary_tables.remove(&(table.database.clone(), table.table.clone()))

@@ -1,6 +1,7 @@
 //! Tests of schema changes and stored definitions.
 
 mod check_table;
+mod concurrent_changes;
 mod crashes;
 mod definitions;
 mod format_versions;

@@ -114,6 +114,8 @@ pub enum Ddl {
     Alter {
         table: TableName,
         actions: Vec<AlterAction>,
+        /// The [`crate::storage::catalog_rows::table_version_stamp`] of the definition for which the actions are valid.
+        planned_stamp: u64,
     },
 }
 

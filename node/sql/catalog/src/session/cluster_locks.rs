@@ -15,6 +15,7 @@ mod listing;
 mod named;
 mod queue;
 mod rows;
+mod schema_changes;
 mod tables;
 mod watch;
 
@@ -48,6 +49,7 @@ pub use self::watch::LockRowWatches;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a change of a lock row is retried after write conflicts.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
+const ER_LOCKS_LOST: u16 = 1180;
 
 /// Identifies an instance process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -98,7 +100,7 @@ pub struct ClusterLocks {
 /// Returns the error for a session whose locks another instance has revoked.
 fn locks_lost() -> SqlError {
     let text = "This session's locks were released because its instance was unreachable. Reconnect and acquire the locks again";
-    SqlError::new(1180, text)
+    SqlError::new(ER_LOCKS_LOST, text)
 }
 
 impl ClusterLocks {

@@ -4,14 +4,47 @@
 //! back, the user variables that it set are restored, and no rows were sent to the client. A stored program
 //! is never retried once its first statement has completed.
 
-use node_sql_types::error::SqlResult;
+use std::time::{Duration, Instant};
+
+use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
 
-use crate::context::SessionState;
+use crate::context::{SessionContext, SessionState};
+use crate::session::table_locks::LockWaitLimits;
 use crate::session::user_variable_type::{UserVariable, UserVariableType};
 
 /// Limit on retries of a statement after a table definition has changed.
-pub const MAX_ATTEMPTS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
+
+/// Decides how often one statement is retried.
+#[derive(Default)]
+pub struct RetryBudget {
+    attempts: u32,
+    /// The catalog version after the previous attempt.
+    catalog_version: Option<u64>,
+    /// When `lock_wait_timeout` ends.
+    deadline: Option<Instant>,
+}
+
+impl RetryBudget {
+    /// Returns whether the statement may be retried, after a pause if it has failed before.
+    pub fn allow_retry(&mut self, reason: RetryReason, context: &SessionContext) -> bool {
+        let version = context.instance.store.get().map(|store| store.catalog_version());
+        let has_changed = std::mem::replace(&mut self.catalog_version, version) != version;
+        let deadline = *self.deadline.get_or_insert_with(|| LockWaitLimits::for_session(context).deadline);
+        // Waiting for one schema change after another is a lock wait, which only `lock_wait_timeout` ends.
+        if matches!(reason, RetryReason::TableInDdl(_)) && has_changed && Instant::now() < deadline {
+            self.attempts = 0;
+        }
+        self.attempts += 1;
+        if (2..=MAX_ATTEMPTS).contains(&self.attempts) {
+            // A new definition is readable shortly before the catalog version changes.
+            let kill = context.session.lock().kill.clone();
+            kill.wait(Duration::from_millis(2 << self.attempts));
+        }
+        self.attempts <= MAX_ATTEMPTS
+    }
+}
 
 /// An undo log of user variables for the running statements, used when a statement is retried.
 #[derive(Clone, Debug, Default)]

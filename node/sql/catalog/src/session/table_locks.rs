@@ -148,6 +148,8 @@ struct MetadataLockState {
     ddl_waiters: Vec<u64>,
     /// The lock owners that act for a cluster-wide table lock request which is not granted yet.
     pending_in_cluster: HashSet<u64>,
+    /// The schema changes that wait for the row lock on a table's stored definition, with that table.
+    definition_waiters: HashMap<u64, MetadataLockKey>,
     /// The connection ID of each lock owner that is a session.
     owner_connections: HashMap<u64, u64>,
 }
@@ -217,6 +219,16 @@ impl MetadataLockState {
         if self.find_wait_path(owner, owner, &mut visited, &mut path) { path } else { Vec::new() }
     }
     fn find_wait_path(&self, from: u64, to: u64, visited: &mut HashSet<u64>, path: &mut Vec<u64>) -> bool {
+        if let Some(table) = self.definition_waiters.get(&from) {
+            // A transaction locks a table's definition only while it has a metadata lock on that table.
+            let mut users = self
+                .held(*table)
+                .iter()
+                .filter(|(user, mode)| *user != from && *mode <= MetadataLockMode::Write);
+            return users.any(|(next, _)| {
+                *next == to || (visited.insert(*next) && self.find_wait_path(*next, to, visited, path))
+            });
+        }
         if !self.waiting.contains_key(&from) && self.pending_in_cluster.contains(&from) {
             // The request waits on another instance, possibly for a session that another pending request
             // blocks there. Assuming that it does finds deadlocks that span instances.
@@ -378,6 +390,18 @@ impl Drop for PendingInClusterGuard {
     }
 }
 
+/// Created by [`MetadataLockSet::register_definition_wait`].
+pub struct DefinitionWaitGuard {
+    instance: Arc<InstanceState>,
+    owner: u64,
+}
+
+impl Drop for DefinitionWaitGuard {
+    fn drop(&mut self) {
+        self.instance.table_locks.state.lock().definition_waiters.remove(&self.owner);
+    }
+}
+
 /// A group of metadata locks that a session holds for one purpose. Dropping it releases them.
 pub struct MetadataLockSet {
     instance: Arc<InstanceState>,
@@ -451,6 +475,13 @@ impl MetadataLockSet {
     pub(super) fn mark_pending_in_cluster(&self) -> PendingInClusterGuard {
         self.instance.table_locks.state.lock().pending_in_cluster.insert(self.owner);
         PendingInClusterGuard { instance: self.instance.clone(), owner: self.owner }
+    }
+    /// Reports to deadlock detection that this owner waits for the transactions that have locked a table's stored
+    /// definition, until the guard is dropped.
+    pub fn register_definition_wait(&self, table: MetadataLockKey) -> DefinitionWaitGuard {
+        self.instance.table_locks.state.lock().definition_waiters.insert(self.owner, table);
+        self.instance.table_locks.changed.notify_all();
+        DefinitionWaitGuard { instance: self.instance.clone(), owner: self.owner }
     }
     /// Releases this set's locks on one key.
     pub fn release_key(&mut self, key: MetadataLockKey) {

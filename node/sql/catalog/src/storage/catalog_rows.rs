@@ -197,6 +197,9 @@ pub struct PendingDdl {
     #[serde(default)]
     #[serde(rename = "run")]
     pub writer_term: u64,
+    /// A random number that identifies the schema change. It is 0 in the rows of releases before 0.3.0.
+    #[serde(default)]
+    pub change_id: u64,
     /// The table or index that the schema change has partly written. Its keys are deleted on rollback.
     pub unfinished: KeysPendingDeletion,
     /// Other partly written tables or indexes, whose keys are also deleted on rollback.
@@ -259,6 +262,11 @@ pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> SqlResult<T> {
 /// Returns the version stamp of a table definition, which changes whenever the definition does.
 pub fn table_version_stamp(table: &TableDef) -> u64 {
     (u64::from(table.id) << 32) | (table.version & 0xffff_ffff)
+}
+
+/// Returns the ID of the table whose definition a catalog value holds, without decoding it.
+pub fn stored_table_id(bytes: &[u8]) -> u32 {
+    (stamp(bytes) >> 32) as u32
 }
 
 pub fn write_table(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<()> {

@@ -38,7 +38,7 @@ const CHANGES: [&str; 22] = [
 ];
 
 /// Dumps all visible state, reading each table directly and through each index.
-fn dump_database(client: &mut TestClient) -> String {
+pub(super) fn dump_database(client: &mut TestClient) -> String {
     let mut all = client.rows("SELECT trigger_name FROM information_schema.triggers");
     let tables = client.rows("SELECT table_name FROM information_schema.tables WHERE table_schema = 'test'");
     for table in tables.split_whitespace() {

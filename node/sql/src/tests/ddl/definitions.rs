@@ -70,6 +70,7 @@ fn simulate_unfinished_index_build(server: &TestServer, client: &TestClient, inc
         table: "t".to_owned(),
         owner: "shop-0".to_owned(),
         writer_term: incarnation,
+        change_id: 0,
         unfinished: KeysPendingDeletion { table: table.id, index: Some(7) },
         more_unfinished: Vec::new(),
         created_table: false,

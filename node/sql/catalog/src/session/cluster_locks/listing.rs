@@ -9,6 +9,7 @@ use node_sql_types::error::SqlResult;
 use super::ClusterLocks;
 use super::queue::{LockQueue, TableLockTarget};
 use super::rows::{named_queue_key, named_queues_range, table_queue_key};
+use super::schema_changes::queued_object;
 use crate::session::lock_listing::{ListedLock, LockedObject};
 use crate::session::table_locks::{MetadataLockKey, MetadataLockMode};
 use crate::storage::catalog_rows::{decode, scan_all};
@@ -23,7 +24,7 @@ impl ClusterLocks {
             let name = String::from_utf8_lossy(&key[prefix_length..]);
             let queue: LockQueue = decode(&row)?;
             locks.extend(queue.requests.iter().enumerate().map(|(position, request)| ListedLock {
-                object: LockedObject::Named(name.to_string()),
+                object: queued_object(&name),
                 mode: MetadataLockMode::Exclusive,
                 connection: request.connection,
                 granted: position == 0,

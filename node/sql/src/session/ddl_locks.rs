@@ -1,0 +1,126 @@
+//! The metadata locks of DDL statements, by which schema changes that need the same tables run one after another.
+
+use std::collections::BTreeMap;
+
+use node_sql_catalog::catalog::{Catalog, ForeignKey, TableState};
+use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
+use node_sql_catalog::session::cluster_locks::{ClusterTableLock, SessionClusterLocks};
+use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::Session;
+use super::locks::ddl_targets;
+
+/// The locks of one DDL statement. Dropping the value releases them.
+pub(super) struct DdlLocks {
+    _local: MetadataLockSet,
+    _cluster: Option<(MetadataLockSet, ClusterTableLock)>,
+    _queued: Option<SessionClusterLocks>,
+}
+
+pub(super) fn parent_name(key: &ForeignKey) -> TableName {
+    TableName { database: key.parent_database.clone(), table: key.parent_table.clone() }
+}
+
+impl Session {
+    /// Locks the tables that a DDL statement changes, and the parent tables of its new foreign keys. Then waits until
+    /// no other instance is changing them.
+    pub(super) fn lock_ddl_targets(&mut self, ddl: &Ddl) -> SqlResult<DdlLocks> {
+        if self.explicit_locks.has_global_read_lock() {
+            return Err(SqlError::conflicting_read_lock());
+        }
+        self.lock_new_names_in_cluster(ddl)?;
+        let (changed, parents) = (self.tables_changed_by(ddl)?, self.parents_of_new_keys(ddl)?);
+        let cluster = self.lock_ddl_targets_in_cluster(ddl, &changed, &parents)?;
+        // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.
+        let modes: BTreeMap<(&str, &str), MetadataLockMode> =
+            (parents.iter().map(|it| (it, MetadataLockMode::Alter)))
+                .chain(changed.iter().map(|it| (it, MetadataLockMode::Exclusive)))
+                .map(|(name, mode)| ((&*name.database, &*name.table), mode))
+                .collect();
+        let mut requests = vec![
+            (MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::Write),
+            (MetadataLockKey::GLOBAL_DDL, MetadataLockMode::Write),
+        ];
+        // The cluster lock includes the metadata locks on this instance.
+        if cluster.is_none() {
+            requests.extend(
+                modes
+                    .iter()
+                    .map(|((database, table), mode)| (MetadataLockKey::table(database, table), *mode)),
+            );
+        }
+        let mut local = self.engine.acquire_explicit_locks(&requests)?;
+        if matches!(ddl, Ddl::Alter { .. }) {
+            // The table stays readable while it is rebuilt.
+            local.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
+        }
+        let mut queued = None;
+        let is_ordered = cluster.is_some() || self.explicit_locks.has_table_locks();
+        if let Some(locks) = self.context.instance.cluster_locks.get().filter(|_| !is_ordered) {
+            let tables = modes
+                .keys()
+                .map(|name| Ok((*name, self.changing_table_id(*name)?.is_some())))
+                .collect::<SqlResult<_>>()?;
+            queued = Some(locks.queue_schema_change(&tables, &self.context)?);
+        }
+        for name in modes.keys() {
+            if let Some(table) = self.changing_table_id(*name)? {
+                self.wait_for_table(table)?;
+            }
+        }
+        Ok(DdlLocks { _local: local, _cluster: cluster, _queued: queued })
+    }
+
+    /// Returns a table's ID if a schema change has made it read-only.
+    fn changing_table_id(&self, (database, table): (&str, &str)) -> SqlResult<Option<u32>> {
+        let table = self.schema_view().permanent_table(database, table)?;
+        Ok(table.filter(|table| table.state == TableState::ReadOnly).map(|table| table.id))
+    }
+
+    fn tables_changed_by(&self, ddl: &Ddl) -> SqlResult<Vec<TableName>> {
+        let (mut all, view) = (ddl_targets(ddl), self.schema_view());
+        match ddl {
+            Ddl::DropDatabase { name, .. } => {
+                all.extend(view.tables(name)?.iter().map(|table| TableName::from_table(table)));
+                let filling = self.context.instance.tables_being_filled.lock().clone();
+                let own = filling.into_iter().filter(|(database, _)| database == name);
+                all.extend(own.map(|(database, table)| TableName { database, table }));
+            }
+            Ddl::DropTrigger { database, name, .. } => {
+                let mut tables = view.tables(database)?;
+                tables.retain(|table| table.triggers.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
+                all.extend(tables.iter().map(|table| TableName::from_table(table)));
+            }
+            // Applications run CREATE TABLE IF NOT EXISTS while others use the table.
+            Ddl::CreateTable { select: None, .. } | Ddl::CreateTableLike { .. } => {
+                let existing = view.permanent_table(&all[0].database, &all[0].table)?;
+                if existing.is_some_and(|table| table.state != TableState::Unfilled) {
+                    all.clear();
+                }
+            }
+            _ => {}
+        }
+        Ok(all)
+    }
+
+    /// Returns the tables to which the statement adds a reference, which updates their stored definitions.
+    fn parents_of_new_keys(&self, ddl: &Ddl) -> SqlResult<Vec<TableName>> {
+        Ok(match ddl {
+            Ddl::CreateTable { table, .. }
+                if !table.foreign_keys.is_empty()
+                    && self.schema_view().table(&table.database, &table.name)?.is_none() =>
+            {
+                table.foreign_keys.iter().map(parent_name).collect()
+            }
+            Ddl::Alter { actions, .. } => {
+                let parents = actions.iter().filter_map(|action| match action {
+                    AlterAction::AddForeignKey(key) => Some(parent_name(key)),
+                    _ => None,
+                });
+                parents.collect()
+            }
+            _ => Vec::new(),
+        })
+    }
+}
