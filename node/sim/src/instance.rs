@@ -246,7 +246,7 @@ impl SimInstance {
             self.start_counter_clients(&state, cluster_row_locks);
         }
         if schema_changes {
-            self.start_schema_clients();
+            self.start_schema_clients(context.oracle.workload.pause);
         }
     }
     fn store(&self, session: Option<usize>) -> EngineStore {

@@ -2,6 +2,8 @@
 //! functions. SQLite plans and runs queries; it never holds data or transactions.
 #![allow(unsafe_code)] // Collations and virtual table modules use SQLite's C API; each use has a SAFETY comment.
 
+mod locks;
+
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
 use std::ffi::{CStr, c_int, c_void};
@@ -11,19 +13,16 @@ use std::sync::{Arc, Once, atomic};
 use foldhash::HashMap;
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
-use node_schema_change::SessionLocks;
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::column_conversion::{decimal_text, rounded_integer};
 use node_sql_catalog::context::{SessionContext, SessionState};
 use node_sql_catalog::parameters::{ParameterContext, ParameterType};
 use node_sql_catalog::plan::{
     BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
-use node_sql_catalog::session::table_locks::{
-    DefinitionWaitGuard, LockOwnerRegistration, MetadataLockKey, MetadataLockMode, MetadataLockSet,
-};
+use node_sql_catalog::session::table_locks::{LockOwnerRegistration, MetadataLockSet};
 use node_sql_catalog::storage::catalog_rows::table_version_stamp;
-use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
+use node_sql_catalog::storage::row_store::{ReadMode, RowStore};
 use node_sql_frontend::{TranslateContext, translate};
 use node_sql_functions::{RegisteredFunctions, uses_only_pure_functions};
 use node_sql_types::collation::{CollationRule, compare, comparison_by_sqlite_name};
@@ -107,20 +106,6 @@ pub(crate) struct QueryEngine {
     _lock_owner: LockOwnerRegistration,
 }
 
-impl SessionLocks for QueryEngine {
-    /// Commits a transaction of this session that has writes, subject to the locks that hold across instances.
-    fn commit(&self, mut txn: Box<dyn StoreTxn>) -> SqlResult<()> {
-        if let Some(cluster) = self.context.instance.cluster_locks.get() {
-            let own = self.context.session.lock().cluster_locks.clone();
-            cluster.guard_commit(&mut *txn, &own, &self.metadata_locks.borrow())?;
-        }
-        Ok(txn.commit()?)
-    }
-    fn register_definition_wait(&self, table: MetadataLockKey) -> Option<DefinitionWaitGuard> {
-        Some(self.metadata_locks.borrow().register_definition_wait(table))
-    }
-}
-
 impl QueryEngine {
     pub(crate) fn open(store: Arc<dyn RowStore>, computed: SystemTableProvider) -> SqlResult<Self> {
         configure_sqlite();
@@ -166,45 +151,6 @@ impl QueryEngine {
     }
     pub(crate) fn is_table_in_use(&self, table: u32) -> bool {
         self.tables_in_use.borrow().contains(&table)
-    }
-
-    /// Takes a metadata lock on a table until the transaction ends.
-    pub(crate) fn lock_table(&self, table: &TableDef, mode: MetadataLockMode) -> SqlResult<()> {
-        self.has_used_table.set(self.has_used_table.get() || table.id != 0);
-        if table.id == 0 || table.temporary.is_some() {
-            return Ok(());
-        }
-        let key = MetadataLockKey::table(&table.database, &table.name);
-        self.metadata_locks.borrow_mut().acquire(key, mode, &self.context)
-    }
-    /// Takes metadata locks on all tables of a query.
-    pub(crate) fn lock_query_tables(&self, query: &Query) -> SqlResult<()> {
-        query.tables.iter().try_for_each(|used| {
-            self.lock_table(
-                &used.table,
-                if used.access.is_exclusive() { MetadataLockMode::Write } else { MetadataLockMode::Read },
-            )
-        })
-    }
-    /// Takes metadata locks that outlive the transaction.
-    pub(crate) fn acquire_explicit_locks(
-        &self,
-        locks: &[(MetadataLockKey, MetadataLockMode)],
-    ) -> SqlResult<MetadataLockSet> {
-        let mut holds = self.metadata_locks.borrow().new_with_same_owner();
-        holds.acquire_all(locks, &self.context)?;
-        Ok(holds)
-    }
-    pub(crate) fn metadata_lock_count(&self) -> usize {
-        self.metadata_locks.borrow().count()
-    }
-    /// Releases the metadata locks that the transaction has taken since it had `count` of them.
-    pub(crate) fn release_metadata_locks_after(&self, count: usize) {
-        self.metadata_locks.borrow_mut().release_after(count);
-    }
-    /// Releases the transaction's metadata locks.
-    pub(crate) fn release_metadata_locks(&self) {
-        self.metadata_locks.borrow_mut().release_all();
     }
 
     /// Returns the catalog of databases and tables as this session sees it.

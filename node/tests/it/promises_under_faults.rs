@@ -149,6 +149,8 @@ fn schema_change_of_a_frozen_instance_is_rolled_back() {
     for power in 1..10 {
         run(&mut a, &format!("INSERT INTO t SELECT id + (1 << {power}), n FROM t"));
     }
+    let mut second = cluster.connect_with_long_timeout("it-0");
+    run_all(&mut second, "CREATE TABLE orders (id INT PRIMARY KEY); INSERT INTO orders VALUES (1)");
     // Slow disks keep the change running until the instance is frozen.
     run(
         &mut a,
@@ -165,8 +167,31 @@ fn schema_change_of_a_frozen_instance_is_rolled_back() {
         let inserted = b.query_drop("INSERT INTO t VALUES (0, 5)");
         cluster.playground(&["resume", "it-0"]);
         inserted.expect("the table is writable again");
+        // The resumed change must not take this statement's claim on the table for its own.
+        run(&mut second, "ALTER TABLE orders ADD FOREIGN KEY (id) REFERENCES t (id)");
     });
+    assert_eq!(query_value(&mut b, "SELECT COUNT(*) FROM t"), 1025);
     assert_eq!(query_value(&mut b, "SELECT COUNT(*) FROM t WHERE n = '5'"), 1);
+}
+
+#[test]
+fn schema_change_gets_its_turn_while_another_instance_alters_the_table_without_pause() {
+    let cluster = start(TestManifest { storage: 3, ..TestManifest::multi_master() });
+    let [mut a, mut b] = writers(&cluster);
+    scope(|threads| {
+        let migration = threads.spawn(|| {
+            (0..5).for_each(|step| run(&mut b, &format!("ALTER TABLE t ADD c{step} INT, ADD KEY (c{step})")));
+        });
+        let rebuild = || {
+            run(&mut a, "ALTER TABLE t FORCE");
+            migration.is_finished().then_some(())
+        };
+        poll(DEFAULT_TIMEOUT, rebuild).expect("the migration ends");
+    });
+    assert_eq!(
+        query_value(&mut a, "SELECT COUNT(*) FROM t FORCE INDEX (c0) WHERE c0 IS NULL AND c4 IS NULL"),
+        2
+    );
 }
 
 #[test]

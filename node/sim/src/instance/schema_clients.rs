@@ -18,7 +18,8 @@ use node_sql_types::types::Value;
 
 use super::schema_changes::{ER_DUP_ENTRY, SchemaStatement, random_below};
 use super::schema_tables::{
-    ROWS, TABLES, check_table_in_snapshot, insert_row, primary_key, reference_key, stored_form, table_name,
+    LOSS, ROWS, TABLES, check_table_in_snapshot, insert_row, primary_key, reference_key, stored_form,
+    table_name,
 };
 use super::session::LOCK_WAIT_TIMEOUT;
 use super::threads::{sleep, with_host};
@@ -28,16 +29,10 @@ use crate::net::{MS, Micros};
 /// One step of a client, and the longest pause before it.
 type ClientRole = (fn(&SchemaClient) -> SqlResult<()>, Micros);
 
-const ROLES: [ClientRole; 4] = [
-    (SchemaClient::change_schema, 400 * MS),
-    (SchemaClient::change_schema, 400 * MS),
-    (SchemaClient::write_row, 40 * MS),
-    (SchemaClient::read_table, 200 * MS),
-];
 /// The counter clients have the lower connection IDs.
 const FIRST_CONNECTION: u64 = 10;
 const ATTEMPTS_MAX: usize = 3;
-const POLL_INTERVAL: Micros = 20 * MS;
+const POLL_INTERVAL: Micros = 60 * MS;
 /// The longest time for which a reader keeps its snapshot before it reads.
 const SNAPSHOT_AGE_MAX: Micros = 400 * MS;
 const PREEMPTION_MAX: Micros = 60 * MS;
@@ -55,8 +50,17 @@ fn have_clients_stopped() -> bool {
 }
 
 impl SimInstance {
-    pub(super) fn start_schema_clients(&mut self) {
-        for (connection, (step, pause_max)) in (FIRST_CONNECTION..).zip(ROLES) {
+    pub(super) fn start_schema_clients(&mut self, pause: Micros) {
+        // In some runs the changes follow each other closely, and in others the writes have room.
+        let change: ClientRole = (SchemaClient::change_schema, 4 * pause);
+        let roles = [
+            change,
+            change,
+            change,
+            (SchemaClient::write_row, 80 * MS),
+            (SchemaClient::read_table, 200 * MS),
+        ];
+        for (connection, (step, pause_max)) in (FIRST_CONNECTION..).zip(roles) {
             self.start_schema_thread(connection, move |client| {
                 while !have_clients_stopped() {
                     sleep(random_below(pause_max));
@@ -216,7 +220,11 @@ impl SchemaClient {
             Ok((found, expected))
         })?;
         // Only the commit proves that both reads were current.
-        assert_eq!(found, expected, "row {number} of table {} differs from its reference copy", table.id);
+        assert_eq!(
+            found, expected,
+            "{LOSS}: row {number} of table {} differs from its reference copy",
+            table.id
+        );
         Ok(())
     }
 

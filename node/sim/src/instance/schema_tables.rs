@@ -28,6 +28,8 @@ use node_sql_types::types::{ColumnType, Value};
 pub(super) const TABLES: u64 = 2;
 pub(super) const ROWS: u64 = 6;
 const REFERENCE_TABLE: u32 = 8;
+/// The start of every failure message about lost or wrong rows.
+pub(super) const LOSS: &str = "a schema change has lost rows";
 
 type Rows = BTreeMap<Key, Bytes>;
 
@@ -111,7 +113,12 @@ pub(super) fn check_table_in_snapshot(txn: &mut dyn StoreTxn, name: &TableName) 
     let mut found: Rows = scan_all(txn, &table_range(table.id), ReadMode::Snapshot)?.into_iter().collect();
     // Other indexes are being built or deleted.
     found.retain(|key, _| table.indexes.iter().any(|index| index_of_key(key) == Some((table.id, index.id))));
-    assert_eq!(found, expected_keys(&table, reference), "table {} differs from its reference copy", table.id);
+    assert_eq!(
+        found,
+        expected_keys(&table, reference),
+        "{LOSS}: table {} differs from its reference copy",
+        table.id
+    );
     Ok(())
 }
 
@@ -127,18 +134,28 @@ pub(crate) fn check_final_tables(versions: &BTreeMap<Key, RowVersion>) {
         range.map(|(key, value)| (key.clone(), value.clone())).collect()
     };
     assert_eq!(within(pending_ddl_range()), Rows::new(), "a schema change has not ended");
-    assert_eq!(within(pending_deletions_range()), Rows::new(), "keys in use are queued for deletion");
-    let mut expected = Rows::new();
+    assert_eq!(within(pending_deletions_range()), Rows::new(), "{LOSS}: live keys are queued for deletion");
+    let mut live = Rows::new();
     for name in (0..TABLES).map(table_name) {
         let Some(row) = rows.get(&table_key(&name.database, &name.table)) else { continue };
         let table: TableDef = decode(row).expect("the definition is valid");
         assert_eq!(table.state, TableState::Public, "table {} is not writable", table.id);
         for index in &table.indexes {
-            assert!(!dead.contains(&index_prefix(table.id, index.id)), "table {} has a dead range", table.id);
+            assert!(
+                !dead.contains(&index_prefix(table.id, index.id)),
+                "{LOSS}: table {} has a dead range",
+                table.id
+            );
         }
-        expected.extend(expected_keys(&table, within(prefix_range(reference_prefix(&table)))));
+        let expected = expected_keys(&table, within(prefix_range(reference_prefix(&table))));
+        let found = within(table_range(table.id));
+        assert!(
+            expected.iter().all(|(key, value)| found.get(key) == Some(value)),
+            "{LOSS}: {found:?} lacks some of {expected:?}"
+        );
+        live.extend(expected);
     }
     let user_tables =
         KeyRange { start: table_range(FIRST_TABLE_ID).start, end: Some(table_range(LOG_TABLE).start) };
-    assert_eq!(within(user_tables), expected, "the tables differ from their reference copies");
+    assert_eq!(within(user_tables), live, "garbage remains");
 }

@@ -56,7 +56,9 @@ fn injected_bugs_are_detected() {
     ] {
         let fails = |seed: &u64| {
             let _bug = inject(bug);
-            catch_unwind(|| scenario(*seed)).is_err()
+            let Err(panic) = catch_unwind(|| scenario(*seed)) else { return false };
+            // The bugs also leave garbage behind, which is less serious.
+            panic.downcast_ref::<String>().is_some_and(|message| message.contains("has lost rows"))
         };
         let seed = (0..200).find(fails).unwrap_or_else(|| panic!("{bug:?} survived"));
         println!("{bug:?} is found by seed {seed}");
