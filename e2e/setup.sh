@@ -53,12 +53,25 @@ bookstore_applies_realism_at_once() {
   "$work/kubectl-aurora" -n "$namespace" realism bookstore auroraDefaults=true \
     && setup_returns bookstore-cluster 'SELECT LENGTH(@@sql_mode)' 0
 }
+oldest_log_file() { setup_sql "$1" 'SHOW BINARY LOGS' | awk 'NR == 1 { print $1 } END { exit NR == 0 }'; }
+bookstore_keeps_parameters_across_a_crash() { # The containers restart with a command line that lacks binlog_format.
+  local before first
+  k patch auroracluster bookstore --type merge -p '{"spec":{"parameters":{"binlog_format":"ROW"}}}' >/dev/null
+  wait_until 30 "the binary log is on" oldest_log_file bookstore-cluster && before=$(oldest_log_file bookstore-cluster) || return 1
+  aurora break kill bookstore bookstore-0 &
+  first=$!
+  aurora break kill bookstore bookstore-1 && wait $first || return 1
+  wait_until 90 "bookstore has a writer" setup_sql bookstore-cluster 'UPDATE store.books SET stock = stock + 1' \
+    && wait_until 30 "the binary log is on" oldest_log_file bookstore-cluster \
+    && diff <(echo "$before") <(oldest_log_file bookstore-cluster)
+}
 bookstore() {
   expect "bookstore: one apply of the folder reaches Ready and takes the snapshot" bookstore_is_ready || return
   expect "bookstore: a second apply changes nothing" bookstore_is_unchanged_by_another_apply
   expect "bookstore: the users have their passwords and only their grants" bookstore_users_have_their_grants
   expect "bookstore: a fault rule drops the reply to a commit" bookstore_loses_a_reply
   expect "bookstore: realism settings are active when the command returns" bookstore_applies_realism_at_once
+  expect "bookstore: crashed instances keep the binary log" bookstore_keeps_parameters_across_a_crash
   k delete -f "$root/examples/bookstore" --timeout=60s >/dev/null
 }
 

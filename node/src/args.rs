@@ -319,6 +319,10 @@ pub(crate) struct InstanceArgs {
     /// Set a server variable, such as max_connections=200. May be repeated.
     #[arg(long = "parameter", value_name = "NAME=VALUE", value_parser = parse_parameter)]
     pub(crate) parameters: Vec<(String, String)>,
+    /// Generation of the parameters and the promotion tier, such as shop:1. Raise the number with each change. If
+    /// the volume has settings of the same or a later generation, the instance uses those instead.
+    #[arg(long, value_name = "SOURCE:N", env = node_api::SETTINGS_GENERATION_VARIABLE)]
+    pub(crate) settings_generation: Option<node_api::SettingsGeneration>,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

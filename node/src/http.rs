@@ -40,7 +40,7 @@ pub(crate) use archive::ArchiveApi;
 pub(crate) use base_backups::BaseBackupApi;
 use listener::OptionalTlsListener;
 pub(crate) use pause::PauseFn;
-pub(crate) use settings::{SetParameterFn, SettingsManager};
+use settings::SettingsApi;
 
 /// Number of status lines buffered for a slow watcher. Only the newest matters, so one is enough.
 const WATCH_BUFFER_LINES: usize = 1;
@@ -84,7 +84,7 @@ impl HttpState {
     fn current_status(&self) -> NodeStatus {
         let mut status = self.status.borrow().clone();
         if let (NodeStatus::Instance(status), Some(instance)) = (&mut status, &self.instance) {
-            let settings = instance.settings.current();
+            let settings = instance.settings.status();
             status.tier = settings.told.tier;
             status.settings = Some(settings);
         }
@@ -104,7 +104,7 @@ pub(crate) struct InstanceApi {
     /// Looks up when a write arrived, in milliseconds since the Unix epoch.
     pub(crate) arrival: WriteArrivalTimeFn,
     pub(crate) conflicts: ListConflictsFn,
-    pub(crate) settings: Arc<SettingsManager>,
+    pub(crate) settings: Arc<dyn SettingsApi>,
 }
 
 impl InstanceApi {

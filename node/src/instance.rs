@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_api::{
-    Conflict, InstanceSettings, InstanceState, InstanceStatus, NodeStatus, Role, Takeover, TakeoverReason,
-    WriteVote, WriterSlotPosition,
+    Conflict, InstanceState, InstanceStatus, NodeStatus, Role, Takeover, TakeoverReason, WriteVote,
+    WriterSlotPosition,
 };
 use node_core::election::WriterLossReason;
 use node_core::ids::{Epoch, Seq, StorageId, StreamPosition, TxnId, WriterSlot};
@@ -18,7 +18,7 @@ use node_instance::volume::WriteTrace;
 
 use crate::args::{InstanceArgs, ordinal};
 use crate::credentials::CredentialFiles;
-use crate::http::{self, PauseFn, SetParameterFn, SettingsManager, StepDownFn, TraceNextWriteFn};
+use crate::http::{self, PauseFn, StepDownFn, TraceNextWriteFn};
 use crate::role::{self, NodeRoleError, RoleHttpApi, hostname, read_text, stop_on_signals, to_cluster_mode};
 
 mod metrics;
@@ -43,8 +43,6 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
         between_nodes: role::peer_tls_mode(certificates.as_ref()),
         ..InstanceStatus::default()
     };
-    let initial_settings =
-        InstanceSettings { parameters: config.parameters.iter().cloned().collect(), tier: config.tier };
     let initial_credentials = (config.user.clone(), config.password.clone());
     let stop = stop_on_signals()?;
     let instance =
@@ -54,8 +52,7 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
     let step_down: StepDownFn =
         Arc::new(move |request| request_step_down(request.to, request.epoch.map(Epoch)));
     let convert_report = move |report: &InstanceReport| to_node_status(&identity, mode, report);
-    let (volume, other, volume_of_tier) =
-        (metrics_source.volume.clone(), metrics_source.volume.clone(), metrics_source.volume.clone());
+    let (volume, other) = (metrics_source.volume.clone(), metrics_source.volume.clone());
     let next_write: TraceNextWriteFn = Arc::new(move || {
         let next = volume.trace_next_write();
         Box::pin(async { next.await.ok().map(to_write_trace) })
@@ -68,15 +65,9 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
     let conflict_source = metrics_source.clone();
     let conflicts =
         Arc::new(move |after| conflict_source.conflicts(after).into_iter().map(to_api_conflict).collect());
-    let server = metrics_source.clone();
-    let set_parameter: SetParameterFn = Box::new(move |name, value| server.set_parameter(name, value));
     let administrator = metrics_source.clone();
     let (login, credential_watch) = files
         .watch(initial_credentials, move |user, password| administrator.set_administrator(user, password));
-    let server = metrics_source.clone();
-    let ineffective = Box::new(move || server.ineffective_parameters());
-    let set_tier = Box::new(move |tier| volume_of_tier.set_tier(tier));
-    let settings = Arc::new(SettingsManager::new(initial_settings, set_parameter, ineffective, set_tier));
     let server = metrics_source.clone();
     let pause: PauseFn =
         Arc::new(move |request| server.prepare_pause(request.if_idle_seconds.map(Duration::from_secs)));
@@ -87,7 +78,7 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
         next_write,
         arrival,
         conflicts,
-        settings,
+        settings: metrics_source.settings.clone(),
     };
     let collect_metrics = Arc::new(move || metrics::collect(&metrics_source, quorum));
     let work = async {
@@ -152,6 +143,7 @@ fn build_config(args: InstanceArgs) -> Result<InstanceConfig, NodeRoleError> {
         database: args.database,
         cache_bytes: usize::try_from(args.cache_bytes).unwrap_or(usize::MAX),
         parameters: args.parameters,
+        settings_generation: args.settings_generation,
     })
 }
 

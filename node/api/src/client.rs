@@ -23,8 +23,9 @@ pub use error::ClientError;
 pub use watch::StatusStream;
 
 use crate::{
-    AddressHints, BaseBackupRequest, Conflict, HTTP_PORT, InstanceSettings, NEXT_WRITE_SECONDS, PauseRequest,
-    RestorePointRequest, SettingsStatus, SnapshotRequest, StepDownRequest, WriteTrace, WriterSlotPosition,
+    AddressHints, BaseBackupRequest, Conflict, HTTP_PORT, NEXT_WRITE_SECONDS, PauseRequest,
+    RestorePointRequest, SettingsStatus, SettingsUpdate, SnapshotRequest, StepDownRequest, WriteTrace,
+    WriterSlotPosition,
 };
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,10 +93,10 @@ impl NodeClient {
     /// Sends settings to an instance, and returns the result of applying them.
     pub async fn apply_settings(
         &self,
-        settings: &InstanceSettings,
+        update: &SettingsUpdate,
         authorization: &str,
     ) -> Result<SettingsStatus, ClientError> {
-        self.post("/v1/settings", settings, Some(authorization)).await?.json().await
+        self.post("/v1/settings", update, Some(authorization)).await?.json().await
     }
 
     /// Makes an idle instance refuse new clients, or accept them again.

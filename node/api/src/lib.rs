@@ -12,9 +12,9 @@
 //!   instance is not the writer or has another epoch. A request that names a successor is sent to the
 //!   replicas first: the successor takes the writer slot, and the others wait two seconds for it. Requires
 //!   HTTP basic authentication as the administrator.
-//! - `POST /v1/settings` with [`InstanceSettings`] makes an instance apply every setting that needs no restart. It
-//!   returns a [`SettingsStatus`], which also appears in later statuses, or `503` until the instance is
-//!   ready. Requires the same authentication.
+//! - `POST /v1/settings` with a [`SettingsUpdate`] makes an instance apply every setting that needs no restart, and a
+//!   writer store them in the volume. It returns a [`SettingsStatus`], which also appears in later statuses, or
+//!   `409` if the cluster has a later generation. Requires the same authentication.
 //! - `POST /v1/pause` with a [`PauseRequest`] makes an idle instance refuse new clients, or accept them again. It
 //!   returns `204`, or `409` if the instance is not idle. Requires the same authentication.
 //! - `POST /v1/addresses` with [`AddressHints`] tells a node the IP addresses of the storage pods, so that it
@@ -44,6 +44,7 @@ mod cluster_and_tls_modes;
 pub mod command;
 mod raw_request;
 mod requests;
+mod settings;
 mod status;
 mod write_diagnostics;
 
@@ -52,6 +53,7 @@ pub use requests::{
     AddressHints, BaseBackupRequest, InstanceSettings, PauseRequest, RestorePointRequest, SnapshotRequest,
     StepDownRequest, basic_authorization, key_authorization,
 };
+pub use settings::{SETTINGS_GENERATION_VARIABLE, SettingsGeneration, SettingsUpdate};
 pub use status::{
     ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, ObjectStoreStatus, Role, ScrubStatus,
     SettingsStatus, SnapshotStatus, StorageStatus, Takeover, TakeoverReason, WriterSlotPosition,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterMode, InstanceSettings, NodeTlsMode};
+use crate::{ClusterMode, InstanceSettings, NodeTlsMode, SettingsGeneration};
 
 /// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -282,8 +282,12 @@ pub enum InstanceState {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SettingsStatus {
-    /// The most recently requested settings, including those given at startup.
+    /// The newest settings that the instance knows, from its command line, a request or the volume.
     pub told: InstanceSettings,
+    /// The generation of those settings, with an empty source if they have none. Older releases, which do not store
+    /// settings, do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub generation: Option<SettingsGeneration>,
     /// Parameters that take effect only after a restart.
     pub at_restart: BTreeSet<String>,
     /// Parameters that were rejected and would also prevent startup, each with the reason.

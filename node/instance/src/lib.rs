@@ -8,6 +8,7 @@
 mod lock_server_link;
 pub mod role;
 pub mod server;
+pub mod settings;
 mod simulated_delays;
 pub mod stats;
 pub mod variable_list;

@@ -5,17 +5,19 @@
 //!                                                   └────── writer slot opened ──▶
 //! ```
 //!
-//! The server accepts connections once the instance can serve them: a replica when it follows storage, and a
-//! writer when its writer slot is open. Losing the writer slot closes every client connection. Otherwise a
-//! connection pool would keep getting error 1290 without noticing that the writer has moved.
+//! The server accepts connections once the instance has read the cluster's settings and can serve: a replica
+//! when it follows storage, and a writer when its writer slot is open. Losing the writer slot closes every client
+//! connection. Otherwise a connection pool would keep getting error 1290 without noticing that the writer has moved.
 
 mod client_activity;
+mod settings_task;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use node_api::SettingsGeneration;
 use node_core::ids::{Epoch, Incarnation, VersionVector};
 use node_core::quorum::{ClusterMode, Quorum};
 use node_engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
@@ -29,9 +31,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use client_activity::{ClientActivity, ClientSessionGuard};
+use settings_task::SettingsTask;
 
 use crate::lock_server_link;
-use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ParameterUpdate, ServerError};
+use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ServerError};
+use crate::settings::SettingsManager;
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{self, VolumeHandle, VolumeStatus};
 
@@ -74,7 +78,10 @@ pub struct InstanceConfig {
     /// The database that a writer creates before it becomes ready. Empty for none.
     pub database: String,
     pub cache_bytes: usize,
+    /// The parameters to use unless the volume has newer ones.
     pub parameters: Vec<(String, String)>,
+    /// The generation of `parameters` and `tier`.
+    pub settings_generation: Option<SettingsGeneration>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -128,18 +135,11 @@ fn can_serve(mode: ClusterMode, volume: &VolumeStatus) -> bool {
 pub struct InstanceHandle {
     pub engine: Arc<Engine>,
     pub volume: Arc<VolumeHandle>,
+    pub settings: Arc<SettingsManager>,
     server: Arc<OnceLock<Arc<MysqlServer>>>,
 }
 
 impl InstanceHandle {
-    /// Sets a parameter, or resets it to its default. Returns `None` if the server has not started.
-    pub fn set_parameter(&self, name: &str, value: Option<&str>) -> Option<ParameterUpdate> {
-        Some(self.server.get()?.set_parameter(name, value))
-    }
-    /// Returns the parameters that have no effect, each with a warning. Empty if the server has not started.
-    pub fn ineffective_parameters(&self) -> std::collections::BTreeMap<String, String> {
-        self.server.get().map(|server| server.ineffective_parameters()).unwrap_or_default()
-    }
     /// Returns the MySQL server's statistics, or `None` if the server has not started.
     pub fn server_stats(&self) -> Option<crate::server::ServerStats> {
         self.server.get().map(|server| server.stats())
@@ -178,6 +178,7 @@ pub struct RunningInstance {
     incarnation: Incarnation,
     engine: Arc<Engine>,
     volume: Arc<VolumeHandle>,
+    settings: Arc<SettingsManager>,
     thread: std::thread::JoinHandle<()>,
     stop_volume: CancellationToken,
     report: watch::Sender<InstanceReport>,
@@ -219,6 +220,7 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
     let (report, _) =
         watch::channel(InstanceReport { incarnation: incarnation.0, ..InstanceReport::default() });
     Ok(RunningInstance {
+        settings: Arc::new(SettingsManager::new(&config, engine.clone(), volume.clone())),
         config,
         incarnation,
         engine,
@@ -239,6 +241,7 @@ impl RunningInstance {
         InstanceHandle {
             engine: self.engine.clone(),
             volume: self.volume.clone(),
+            settings: self.settings.clone(),
             server: self.server.clone(),
         }
     }
@@ -277,23 +280,15 @@ impl RunningInstance {
         let mut since = Instant::now();
         let mut announcement = ForwardingAddressState::Unpublished;
         let mut database_setup = DatabaseSetup::Needed { since: None, not_before: Instant::now() };
+        let mut settings_task = SettingsTask::new();
         let mut every = tokio::time::interval(REPORT_INTERVAL);
         loop {
             let now = status.borrow_and_update().clone();
-            if server.is_none() && can_serve(self.config.mode, &now) {
-                let socket_handoff = self.config.socket_handoff.take();
-                let started = server::start(
-                    &self.config,
-                    socket_handoff,
-                    &self.engine,
-                    &self.volume,
-                    self.incarnation,
-                )?;
-                info!(address = %started.local_addr(), "listening for the MySQL protocol");
-                let started = Arc::new(started);
-                // The server is started only once, so this cannot fail.
-                let _ = self.server.set(started.clone());
-                server = Some(started);
+            if can_serve(self.config.mode, &now) {
+                if server.is_none() && !settings_task.is_running() {
+                    server = self.start_server()?;
+                }
+                settings_task.begin_if_needed(&self.settings);
             }
             if let Some(server) = &server
                 && writing != now.writer_slot.is_some()
@@ -335,6 +330,7 @@ impl RunningInstance {
                 () = stop.cancelled() => break,
                 changed = status.changed() => if changed.is_err() { break },
                 () = database_setup.wait_for_attempt() => {}
+                () = settings_task.wait_for_attempt() => {}
                 _ = every.tick() => {}
             }
         }
@@ -346,6 +342,20 @@ impl RunningInstance {
         );
         self.shutdown(server, writing).await;
         Ok(())
+    }
+
+    /// Starts the MySQL server, unless the cluster's settings must be read first.
+    fn start_server(&mut self) -> Result<Option<Arc<MysqlServer>>, InstanceError> {
+        let started = self.settings.start_server(|parameters| {
+            let (handoff, settings) = (self.config.socket_handoff.take(), (&self.settings, parameters));
+            server::start(&self.config, settings, handoff, &self.engine, &self.volume, self.incarnation)
+        })?;
+        if let Some(server) = &started {
+            info!(address = %server.local_addr(), "listening for the MySQL protocol");
+            // The server is started only once, so this cannot fail.
+            let _ = self.server.set(server.clone());
+        }
+        Ok(started)
     }
 
     /// Returns whether the cluster endpoint must keep routing to the previous writer, to simulate Aurora's

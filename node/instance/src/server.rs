@@ -48,6 +48,7 @@ use sql_host::InstanceSqlHost;
 pub use tls::TlsError;
 
 use crate::role::{ClientActivity, InstanceConfig};
+use crate::settings::SettingsManager;
 use crate::simulated_delays::SimulatedDelays;
 use crate::stats::StatementStats;
 use crate::volume::VolumeHandle;
@@ -72,7 +73,7 @@ pub enum ServerError {
 
 /// The result of changing a parameter on a running server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ParameterUpdate {
+pub(crate) enum ParameterUpdate {
     /// The value was accepted. It applies to new sessions, unless the instance reports that the parameter has
     /// no effect.
     Applied,
@@ -97,6 +98,7 @@ pub struct ServerStats {
 pub(crate) struct MysqlServer {
     server: Server,
     backend: Arc<SqlBackend>,
+    settings: Arc<SettingsManager>,
     database: String,
     /// The parameter `lower_case_table_names`, if the cluster sets it.
     lower_case_names: Option<bool>,
@@ -121,8 +123,10 @@ pub fn check_parameter(name: &str, value: &str) -> SqlResult<()> {
     GlobalVariables::new(&InstanceInfo { parameters, ..InstanceInfo::default() }).map(drop)
 }
 
+/// Starts the server. `parameters` are the cluster's, which may be newer than those in `config`.
 pub(crate) fn start(
     config: &InstanceConfig,
+    (settings, parameters): (&Arc<SettingsManager>, Vec<(String, String)>),
     socket_handoff: Option<HandoffReceiver>,
     engine: &Arc<Engine>,
     volume: &Arc<VolumeHandle>,
@@ -149,18 +153,15 @@ pub(crate) fn start(
         multi_master,
         auto_increment: store.auto_increment_step(),
         cache_size: Some(engine.cache_size.clone()),
-        parameters: config.parameters.clone(),
+        parameters: parameters.clone(),
     })?;
     for (parameter, warning) in variables.ineffective_parameters() {
         tracing::warn!(parameter, "{warning}");
     }
     let is_name_case =
         |(name, _): &(String, String)| name.replace('-', "_").eq_ignore_ascii_case(LOWER_CASE_NAMES);
-    let lower_case_names = config
-        .parameters
-        .iter()
-        .any(is_name_case)
-        .then(|| integer_variable(&variables, LOWER_CASE_NAMES, 0) == 1);
+    let lower_case_names =
+        parameters.iter().any(is_name_case).then(|| integer_variable(&variables, LOWER_CASE_NAMES, 0) == 1);
     variables.set_read_only(!store.is_writable());
     variables.set_server_uuid(&volume.server_uuid());
     let protocol = ServerOptions {
@@ -180,6 +181,7 @@ pub(crate) fn start(
         incarnation,
         volume: volume.clone(),
         engine: engine.clone(),
+        settings: settings.clone(),
         registry: OnceLock::new(),
         forwarding: Arc::new(ForwardingConnections::new(config.certificates.clone())),
     });
@@ -204,6 +206,7 @@ pub(crate) fn start(
     let server = MysqlServer {
         server,
         backend,
+        settings: settings.clone(),
         database,
         lower_case_names,
         events,
@@ -286,6 +289,9 @@ impl MysqlServer {
         self.connect_to_lock_server();
         applied.unwrap_or_else(|error| ParameterUpdate::Refused(error.to_string()))
     }
+    pub(crate) fn requests_binary_log(&self) -> bool {
+        self.backend.instance.variables.requests_binary_log()
+    }
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
         let mut all = self.backend.instance.variables.ineffective_parameters();
         if self.enabled_lock_server().is_some_and(|link| link.needs_storage_upgrade()) {
@@ -332,8 +338,9 @@ impl MysqlServer {
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         self.adopt_volume_settings(create)?;
         // A prepared XA transaction can block this, and only a client can end it.
-        if let Err(error) = self.backend.sessions.configure_binary_log(Arc::default()) {
-            tracing::warn!(%error, "cannot configure the binary log yet; retrying in the background");
+        let configure_log = |()| self.backend.sessions.configure_binary_log(Arc::default());
+        if let Err(error) = self.settings.synchronize().and_then(configure_log) {
+            tracing::warn!(%error, "cannot apply the cluster's settings yet; retrying in the background");
         }
         if self.database.is_empty() {
             return Ok(());

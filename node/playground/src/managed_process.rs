@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::names::Component;
-use node_api::NodeStatus;
+use node_api::{NodeStatus, SettingsStatus};
 use node_mysql::HandoffSender;
 use rustix::process::Signal;
 use tokio::task::AbortHandle;
@@ -64,8 +64,6 @@ pub(crate) enum LifecycleState {
 pub(crate) struct RunningProcess {
     pub(crate) child: Child,
     pub(crate) paused: bool,
-    /// The server variables that the instance was started with or has received since.
-    pub(crate) applied_parameters: BTreeMap<String, String>,
     /// Set while a command is stopping the process.
     pub(crate) stop_reason: Option<StopReason>,
     /// The last status that the process reported.
@@ -167,14 +165,16 @@ impl NodeProcess {
         }
     }
 
+    pub(crate) fn reported_settings(&self) -> Option<&SettingsStatus> {
+        match self.running()?.status.as_ref()? {
+            NodeStatus::Instance(status) => status.settings.as_ref(),
+            NodeStatus::Storage(_) | NodeStatus::Archive(_) => None,
+        }
+    }
+
     /// The parameters that a running instance reports as having no effect, each with a warning.
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
-        match self.running().and_then(|running| running.status.as_ref()) {
-            Some(NodeStatus::Instance(status)) => {
-                status.settings.as_ref().map(|settings| settings.ineffective.clone()).unwrap_or_default()
-            }
-            Some(NodeStatus::Storage(_) | NodeStatus::Archive(_)) | None => BTreeMap::new(),
-        }
+        self.reported_settings().map(|settings| settings.ineffective.clone()).unwrap_or_default()
     }
 
     /// Stores the status that the process reported. Returns whether it changed.

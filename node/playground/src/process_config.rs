@@ -14,6 +14,7 @@ use crds::validate::ValidatedCluster;
 use node_api::command::{
     AdminUser, InstanceCommand, InstanceIdentity, NodeOptions, NodeTlsOptions, StorageCommand,
 };
+use node_api::{SETTINGS_GENERATION_VARIABLE, SettingsGeneration};
 use node_mysql::{HandoffReceiver, HandoffSender};
 use tokio::sync::watch;
 
@@ -63,6 +64,8 @@ pub(crate) struct ClusterSetup {
     pub(crate) port_block: PortBlock,
     /// Server variables whose new values apply only when an instance restarts.
     pub(crate) pending_restart: BTreeSet<String>,
+    /// The generation of the parameters and tiers. Each run is a new source, so its manifest always applies.
+    pub(crate) settings_generation: SettingsGeneration,
     /// HTTP port of the archive process, if there is one.
     pub(crate) archive_port: Option<u16>,
     /// The fault proxies between the nodes, with `--partitionable`.
@@ -207,6 +210,7 @@ impl ClusterSetup {
                     parameters: cluster.parameters.clone(),
                 };
                 command.args(instance.build());
+                command.env(SETTINGS_GENERATION_VARIABLE, self.settings_generation.to_string());
                 if let Some(network) = &self.network {
                     let instances =
                         self.processes.iter().filter(|other| other.component == Component::Instance);

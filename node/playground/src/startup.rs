@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crds::names::Component;
 use crds::tls::NodeTlsMode;
+use node_api::SettingsGeneration;
 use tokio::sync::watch;
 
 use crate::PlaygroundError;
@@ -190,6 +191,7 @@ impl ReservedCluster {
         let (sender, routes) = watch::channel(EndpointRoutes::default());
         let setup = ClusterSetup {
             pending_restart: <_>::default(),
+            settings_generation: SettingsGeneration { source: data_dir::random_password()?, number: 1 },
             sql_setup: SqlSetup::load(&layout)?,
             console: ConsoleListener {
                 listener: console,

@@ -281,6 +281,7 @@ impl Supervisor {
                 {
                     self.publish_state();
                 }
+                self.resend_missed_settings(run);
             }
             SupervisorEvent::RestartDue { run } => {
                 let due = |node_process: &NodeProcess| {
@@ -351,7 +352,6 @@ impl Supervisor {
         };
         self.incarnation_counter += 1;
         let run = self.incarnation_counter;
-        let applied_parameters = self.setup.cluster.parameters.clone();
         let node_process = &mut self.setup.processes[index];
         node_process.incarnation = run;
         let (child, handoff) = match started {
@@ -371,7 +371,6 @@ impl Supervisor {
         node_process.state = LifecycleState::Running(RunningProcess {
             child,
             paused: false,
-            applied_parameters,
             stop_reason: None,
             status: None,
             was_ready: false,

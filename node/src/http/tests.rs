@@ -3,8 +3,8 @@ use std::net::TcpStream;
 
 use crds::names::Component;
 use crds::node_tls::{CertificateAuthorities, peer_name};
-use node_api::{InstanceSettings, Role, SettingsStatus, basic_authorization};
-use node_instance::server::ParameterUpdate;
+use node_api::{InstanceSettings, Role, SettingsStatus, SettingsUpdate, basic_authorization};
+use node_instance::settings::OutdatedSettingsError;
 use node_storage::certificates::CertificateNames;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
@@ -38,14 +38,21 @@ fn instance(ready: bool, epoch: u64) -> NodeStatus {
     })
 }
 
-/// Simulates a server with two variables, one of which requires a restart.
-fn set_test_parameter(name: &str, value: Option<&str>) -> Option<ParameterUpdate> {
-    Some(match (name, value) {
-        ("max_connections", Some("many")) => ParameterUpdate::Refused("wrong value".to_owned()),
-        ("max_connections", _) => ParameterUpdate::Applied,
-        ("port", _) => ParameterUpdate::AtRestart,
-        _ => ParameterUpdate::Refused("unknown".to_owned()),
-    })
+/// Simulates an instance for which every update with a generation is outdated.
+#[derive(Default)]
+struct TestSettings(std::sync::Mutex<SettingsStatus>);
+
+impl SettingsApi for TestSettings {
+    fn status(&self) -> SettingsStatus {
+        self.0.lock().expect("it is not poisoned").clone()
+    }
+    fn update(&self, update: SettingsUpdate) -> Result<SettingsStatus, OutdatedSettingsError> {
+        if let Some(requested) = update.generation {
+            return Err(OutdatedSettingsError { requested, current: "a:9".parse().expect("it is valid") });
+        }
+        self.0.lock().expect("it is not poisoned").told = update.settings;
+        Ok(self.status())
+    }
 }
 
 fn serve(status: NodeStatus) -> TestServer {
@@ -69,12 +76,6 @@ fn serve_all(
         Arc::new(|| Box::pin(async { Some(WriteTrace { rows: 2, ..Default::default() }) }));
     let arrival = Arc::new(|position: &WriterSlotPosition| (position.seq == 7).then_some(1.5));
     let conflicts = Arc::new(|after| vec![Conflict { number: after + 1, ..Default::default() }]);
-    let settings = Arc::new(SettingsManager::new(
-        InstanceSettings::default(),
-        Box::new(set_test_parameter),
-        Box::new(Default::default),
-        Box::new(|_| {}),
-    ));
     let instance = Some(InstanceApi {
         step_down: resign,
         pause: Arc::new(|request| request.if_idle_seconds.is_none()),
@@ -82,7 +83,7 @@ fn serve_all(
         next_write,
         arrival,
         conflicts,
-        settings,
+        settings: Arc::new(TestSettings::default()),
     });
     let node = HttpState {
         status: receiver,
@@ -234,30 +235,21 @@ fn conflicts_require_the_administrator_password() {
 }
 
 #[test]
-fn dynamic_settings_apply_without_a_restart() {
+fn settings_need_the_password_and_a_current_generation() {
     let server = serve(instance(true, 1));
     let login = basic_authorization(b"admin", b"secret");
-    let post = |parameters: &[(&str, &str)], tier| {
-        let parameters = parameters.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-        let answer = http_request(&server, &InstanceSettings { parameters, tier }.http("shop-0", &login));
-        let status = answer.split("\r\n\r\n").nth(1).map(serde_json::from_str::<SettingsStatus>);
-        let status = status.expect("a body").expect("JSON");
-        assert_eq!(status.told.tier, tier);
-        let at_restart: Vec<String> = status.at_restart.into_iter().collect();
-        let refused: Vec<String> = status.refused.into_keys().collect();
-        format!("at restart: {}; refused: {}", at_restart.join(","), refused.join(","))
-    };
-    assert_eq!(
-        post(&[("max_connections", "300"), ("port", "1"), ("x", "1")], 3),
-        "at restart: port; refused: x"
+    let settings = InstanceSettings { parameters: [("a".into(), "b".into())].into(), tier: 3 };
+    let told = r#""told":{"parameters":{"a":"b"},"tier":3}"#;
+    assert!(http_request(&server, &settings.http("shop-0", "")).contains(" 401 "));
+    assert!(http_request(&server, &settings.http("shop-0", &login)).contains(told));
+    assert!(http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n").contains(told));
+    let body = r#"{"generation":{"source":"a","number":8}}"#;
+    let headers = format!("Authorization: {login}\r\nContent-Length: {}", body.len());
+    let response = http_request(&server, &format!("POST /v1/settings HTTP/1.0\r\n{headers}\r\n\r\n{body}"));
+    assert!(
+        response.contains(" 409 ") && response.ends_with("the cluster has generation a:9\n"),
+        "{response}"
     );
-    assert_eq!(
-        post(&[("max_connections", "many"), ("port", "1")], 0),
-        "at restart: port; refused: max_connections"
-    );
-    assert_eq!(post(&[("max_connections", "300"), ("port", "1")], 0), "at restart: port; refused: ");
-    assert!(http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n").contains(r#""at_restart":["port"]"#));
-    assert!(http_request(&server, &InstanceSettings::default().http("shop-0", "")).contains(" 401 "));
 }
 
 /// The operator sends the password only to an instance that presents a certificate of its cluster.

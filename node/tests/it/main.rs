@@ -7,6 +7,7 @@ mod auto_pause;
 mod binary_log;
 mod certificates;
 mod cluster_locks;
+mod cluster_settings;
 mod consistency;
 mod console;
 mod container;

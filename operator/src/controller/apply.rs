@@ -21,7 +21,7 @@ use kube::api::{
 };
 use kube::runtime::events::EventType;
 use node_api::client::{ClientError, NodeClient, OperationProgress, TlsVerifyConfig};
-use node_api::{InstanceSettings, SnapshotRequest, StepDownRequest};
+use node_api::{SettingsUpdate, SnapshotRequest, StepDownRequest};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tracing::warn;
@@ -589,7 +589,7 @@ async fn send_settings(
     context: &Context,
     at: &ClusterRef,
     instance: IpAddr,
-    settings: &InstanceSettings,
+    settings: &SettingsUpdate,
     desired: &ValidatedCluster,
 ) -> Result<(), NodeRequestError> {
     let (authorization, trust) =

@@ -31,6 +31,7 @@ use crds::cluster::ClusterMode;
 use crds::names::ClusterName;
 use crds::status::BacktrackStage;
 use crds::validate::ValidatedCluster;
+use node_api::SettingsGeneration;
 use serde_json::{Value, json};
 
 use crate::child_cache::{ChildKind, ChildRef};
@@ -91,6 +92,7 @@ pub(crate) struct ExistingWorkloads {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ObservedBuildInputs {
     pub(crate) workloads: ExistingWorkloads,
+    pub(crate) settings_generation: Option<SettingsGeneration>,
     /// The stage of the current backtrack, once the cluster has stopped serving for it.
     pub(crate) backtrack_stage: Option<BacktrackStage>,
     pub(crate) auto_pause: AutoPauseStage,

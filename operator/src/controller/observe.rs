@@ -19,7 +19,9 @@ use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
-use node_api::{ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
+use node_api::{
+    ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, Role, SettingsGeneration, StorageStatus,
+};
 
 use super::build::node_tls::PeerCertificates;
 use super::build::{ExistingWorkloads, GeneratedCredentials, OwnerCluster};
@@ -241,6 +243,10 @@ impl ObservedStorageNode {
 }
 
 impl ObservedCluster {
+    /// Returns the generation of the spec's settings. A cluster that is created again over its volumes has a new UID.
+    pub(crate) fn settings_generation(&self) -> SettingsGeneration {
+        SettingsGeneration { source: self.owner.uid.clone(), number: self.generation.unsigned_abs() }
+    }
     /// Returns the reachable writer with the newest epoch, and that epoch. Always `None` in multi-master
     /// mode.
     pub(crate) fn writer(&self, desired: &ValidatedCluster) -> Option<(&ObservedInstance, u64)> {

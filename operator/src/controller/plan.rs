@@ -32,7 +32,7 @@ use crds::conditions::EventReason;
 use crds::status::{RequestedBacktrack, RequestedFailover};
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
-use node_api::{InstanceSettings, PauseRequest};
+use node_api::{PauseRequest, SettingsUpdate};
 use serde_json::Value;
 
 use super::build::{self, DesiredObject};
@@ -77,7 +77,7 @@ pub(crate) enum ReconcileStep {
     /// down.
     StepDown { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
     /// Sends new settings to a running instance.
-    SendSettings { instance: IpAddr, settings: InstanceSettings },
+    SendSettings { instance: IpAddr, settings: SettingsUpdate },
     /// Asks idle instances to refuse new clients before a pause, or to accept them again.
     PreparePause { instances: Vec<IpAddr>, request: PauseRequest },
     /// Sets the instances to which the activator relays the cluster's connections.

@@ -35,6 +35,7 @@ pub(crate) fn resolve(
     };
     let pinned = ObservedBuildInputs {
         workloads: observed.workloads.clone(),
+        settings_generation: Some(observed.settings_generation()),
         backtrack_stage,
         auto_pause: auto_pause::stage(&spec, observed),
         bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),

@@ -76,7 +76,7 @@ async fn commands_use_the_released_routes_and_bodies() {
     assert_request(&node.await.unwrap(), "POST", "/v1/resign", true, r#"{"to":"shop-1","epoch":3}"#);
 
     let (client, node) = mock_node(response("200 OK", r#"{"at_restart":["port"]}"#)).await;
-    let status = client.apply_settings(&InstanceSettings::default(), "Basic abc").await.unwrap();
+    let status = client.apply_settings(&SettingsUpdate::default(), "Basic abc").await.unwrap();
     assert_eq!(status.at_restart, ["port".to_owned()].into());
     assert_request(&node.await.unwrap(), "POST", "/v1/settings", true, r#"{"parameters":{},"tier":0}"#);
 

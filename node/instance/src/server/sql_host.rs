@@ -19,6 +19,7 @@ use node_sql::variables::GlobalVariables;
 use tracing::warn;
 
 use super::forward::ForwardingConnections;
+use crate::settings::SettingsManager;
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{READ_TIMEOUT, VolumeHandle};
 
@@ -32,6 +33,7 @@ pub(super) struct InstanceSqlHost {
     pub(super) incarnation: Incarnation,
     pub(super) volume: Arc<VolumeHandle>,
     pub(super) engine: Arc<Engine>,
+    pub(super) settings: Arc<SettingsManager>,
     /// The connection registry, set as soon as the server is bound.
     pub(super) registry: OnceLock<Arc<ConnectionRegistry>>,
     pub(super) forwarding: Arc<ForwardingConnections>,
@@ -170,6 +172,9 @@ impl SessionHost for InstanceSqlHost {
     }
     fn on_global_variable_set(&self, variables: &GlobalVariables) {
         self.volume.set_simulated_delays(&SimulatedDelays::from_variables(variables));
+    }
+    fn binary_log_request(&self, _variables: &GlobalVariables) -> SqlResult<Option<bool>> {
+        self.settings.binary_log_request()
     }
     fn storage_nodes(&self) -> u64 {
         self.volume.nodes as u64

@@ -38,6 +38,7 @@ impl Supervisor {
         if let Err(error) = self.persist_realism(&manifest, before.as_ref()) {
             return self.respond(reply_to, ControlResponse::Rejected(error.to_string()));
         }
+        self.setup.settings_generation.number += 1;
         self.publish_state();
         let text = self.describe_realism(&manifest);
         let requests = self.build_settings_requests(|node_process| {
@@ -53,7 +54,7 @@ impl Supervisor {
             let response = match unreachable.is_empty() {
                 true => ControlResponse::Success(text),
                 false => ControlResponse::Rejected(format!(
-                    "could not send the settings to {}, where they apply after a restart. Result on the other instances: {text}",
+                    "could not send the settings to {}, where they apply later. Result on the other instances: {text}",
                     unreachable.join(", ")
                 )),
             };
@@ -92,8 +93,8 @@ impl Supervisor {
     }
 }
 
-/// Sends settings to an instance and returns whether it accepted them. Retries, because an instance rejects
-/// settings until it has started.
+/// Sends settings to an instance and returns whether it accepted them. Retries, because an instance that has
+/// just been spawned does not listen yet.
 async fn send_settings_with_retry(request: &SettingsRequest) -> bool {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     loop {

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crds::names::Component;
 use crds::realism::RealismSpec;
 use node_api::client::{ClientError, NodeClient};
-use node_api::{InstanceSettings, SettingsStatus, basic_authorization};
+use node_api::{InstanceSettings, SettingsStatus, SettingsUpdate, basic_authorization};
 
 use super::Supervisor;
 use crate::PlaygroundError;
@@ -22,6 +23,9 @@ use crate::managed_process::{LifecycleState, NodeProcess, StopReason};
 use crate::manifest;
 use crate::ports;
 use crate::status::{Credentials, ProcessState};
+
+/// How long an instance may take to store and apply new settings.
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Last octet of the first custom endpoint's address. That address follows the addresses of all possible
 /// instances.
@@ -201,20 +205,19 @@ impl Supervisor {
         for node_process in &mut self.setup.processes {
             node_process.tier = tiers.get(&node_process.name).copied().unwrap_or(node_process.tier);
         }
+        self.setup.settings_generation.number += 1;
         let requests =
             self.build_settings_requests(|node_process| node_process.process_state() == ProcessState::Ready);
-        let mut waiting = self.parameters_pending_restart();
+        let mut waiting = BTreeSet::new();
         let written = self.persist_configuration(String::new());
         self.publish_state();
         self.response_tasks.spawn(async move {
             for request in requests {
                 let name = &request.instance;
                 match request.send().await {
-                    Ok(status) => waiting.extend(status.at_restart),
+                    Ok(status) => waiting.extend(request.parameters_pending_restart(&status)),
                     Err(error) => {
-                        let text = format!(
-                            "cannot send the settings to {name}: {error}; they apply after its next restart"
-                        );
+                        let text = format!("cannot send the settings to {name}: {error}; they apply later");
                         return reply_to.send(ControlResponse::Rejected(text)).await;
                     }
                 }
@@ -230,49 +233,39 @@ impl Supervisor {
 
     /// Builds the HTTP requests that send the current settings to the selected instances.
     pub(super) fn build_settings_requests(
-        &mut self,
+        &self,
         include: impl Fn(&NodeProcess) -> bool,
     ) -> Vec<SettingsRequest> {
         let Credentials { user, password, .. } = &self.setup.credentials;
-        let login = basic_authorization(user.as_bytes(), password.as_bytes());
-        let parameters_by_instance =
-            self.instances().filter(|node_process| include(node_process)).map(|node_process| {
-                let mut parameters = self.setup.cluster.parameters.clone();
-                for name in self.setup.pending_restart.iter().filter(|_| node_process.running().is_some()) {
-                    match node_process.running().and_then(|running| running.applied_parameters.get(name)) {
-                        Some(value) => parameters.insert(name.clone(), value.clone()),
-                        None => parameters.remove(name),
-                    };
-                }
-                (node_process.name.clone(), parameters)
-            });
-        let parameters_by_instance: BTreeMap<String, BTreeMap<String, String>> =
-            parameters_by_instance.collect();
-        let mut requests = Vec::new();
-        for node_process in &mut self.setup.processes {
-            let Some(parameters) = parameters_by_instance.get(&node_process.name) else { continue };
-            if let Some(running) = node_process.running_mut() {
-                running.applied_parameters.clone_from(parameters);
-            }
-            let settings = InstanceSettings { parameters: parameters.clone(), tier: node_process.tier };
-            requests.push(SettingsRequest {
-                instance: node_process.name.clone(),
-                address: node_process.http_address(),
-                authorization: login.clone(),
-                settings,
-            });
-        }
-        requests
+        let request = |instance: &NodeProcess| SettingsRequest {
+            instance: instance.name.clone(),
+            address: instance.http_address(),
+            authorization: basic_authorization(user.as_bytes(), password.as_bytes()),
+            update: SettingsUpdate {
+                settings: InstanceSettings {
+                    parameters: self.setup.cluster.parameters.clone(),
+                    tier: instance.tier,
+                },
+                generation: Some(self.setup.settings_generation.clone()),
+                tiers: self.instances().map(|other| (other.name.clone(), other.tier)).collect(),
+                deferred: self.setup.pending_restart.clone(),
+            },
+        };
+        self.instances().filter(|instance| include(instance)).map(request).collect()
     }
 
-    /// Returns the server variables that some instance will apply only after a restart.
-    fn parameters_pending_restart(&self) -> BTreeSet<String> {
-        let running: Vec<_> = self.instances().filter_map(NodeProcess::running).collect();
-        let now = &self.setup.cluster.parameters;
-        let waits = |name: &&String| {
-            running.iter().any(|running| running.applied_parameters.get(*name) != now.get(*name))
+    /// Sends the settings to an instance that has reported an earlier generation. It may have been starting or paused
+    /// when they changed, and no other writer may have stored them.
+    pub(super) fn resend_missed_settings(&mut self, run: u64) {
+        let is_outdated = |instance: &NodeProcess| {
+            let reported = instance.reported_settings().and_then(|settings| settings.generation.as_ref());
+            instance.incarnation == run
+                && reported.is_some_and(|it| it.precedes(&self.setup.settings_generation))
         };
-        self.setup.pending_restart.iter().filter(waits).cloned().collect()
+        for request in self.build_settings_requests(is_outdated) {
+            // After a failure, the instance's next status causes another attempt.
+            self.tasks.spawn(async move { drop(request.send().await) });
+        }
     }
 
     pub(super) fn change_password(&mut self, password: String) -> ControlResponse {
@@ -315,11 +308,19 @@ pub(super) struct SettingsRequest {
     pub(super) instance: String,
     address: SocketAddr,
     authorization: String,
-    settings: InstanceSettings,
+    update: SettingsUpdate,
 }
 
 impl SettingsRequest {
     pub(super) async fn send(&self) -> Result<SettingsStatus, ClientError> {
-        NodeClient::new(self.address).apply_settings(&self.settings, &self.authorization).await
+        let client = NodeClient::new(self.address).with_timeout(SETTINGS_TIMEOUT);
+        client.apply_settings(&self.update, &self.authorization).await
+    }
+
+    /// Returns the server variables that the instance will apply only after a restart.
+    fn parameters_pending_restart(&self, response: &SettingsStatus) -> BTreeSet<String> {
+        let SettingsUpdate { settings, deferred, .. } = &self.update;
+        let waits = |name: &&String| response.told.parameters.get(*name) != settings.parameters.get(*name);
+        deferred.iter().filter(waits).chain(&response.at_restart).cloned().collect()
     }
 }

@@ -116,6 +116,11 @@ pub trait SessionHost: Send + Sync + 'static {
     }
     /// Applies the global variables that configure the process, before SET GLOBAL returns.
     fn on_global_variable_set(&self, _variables: &GlobalVariables) {}
+    /// Returns whether the cluster's parameters turn the binary log on, or `None` while this writer cannot be sure that
+    /// it has the current ones.
+    fn binary_log_request(&self, variables: &GlobalVariables) -> SqlResult<Option<bool>> {
+        Ok(Some(variables.requests_binary_log()))
+    }
     /// Returns the number of storage nodes. ALTER SYSTEM SIMULATE treats each as one disk.
     fn storage_nodes(&self) -> u64;
     /// Returns `(name, value)` rows for SHOW GLOBAL STATUS, in addition to the counters that sessions

@@ -29,7 +29,7 @@ use definitions::{
     VariableAssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flag_assignments, definition,
     display_value, validate_value,
 };
-pub use ineffective_settings::{NO_EFFECT_WARNING, needs_restart};
+pub use ineffective_settings::{NO_EFFECT_WARNING, needs_restart, switches_binary_log};
 use stored_program_scope::ProgramVariableScope;
 
 /// Variables that affect query plans but are not part of the plan cache key.

@@ -54,17 +54,24 @@ impl Drop for BinaryLogAgent {
 }
 
 impl SessionManager {
-    /// On a writer, turns the log on or off as the parameters say. A writer does so once for each term and for each
-    /// change, so that writers with different parameters do not keep undoing each other's work.
+    /// On a writer, turns the log on or off as the cluster's parameters say. A writer does so once for each term and
+    /// for each change, so that it does not keep undoing the work of one that has restarted with deferred parameters.
     pub fn configure_binary_log(&self, killed: Arc<AtomicBool>) -> SqlResult<()> {
         let (variables, host) = (&self.instance.variables, &self.instance.host);
         let log = self.instance.binary_log(killed)?;
-        if self.writable() {
+        if self.writable()
+            && let Some(is_on) = host.binary_log_request(variables)?
+        {
             let mut applied = self.background.applied_log_request.lock();
-            let (is_on, has_gtids) = (variables.requests_binary_log(), variables.requests_gtids());
+            let has_gtids = variables.requests_gtids();
             let request = Some((host.writer_term(), is_on));
             let is_new = *applied != request && (!is_on || host.all_instances_support_format(BINARY_LOG)?);
             if is_new {
+                // Turning the log off cannot be undone, and another writer may just have stored newer parameters.
+                log.catch_up()?;
+                if host.binary_log_request(variables)? != Some(is_on) {
+                    return self.instance.show_binary_log(&log).map(drop);
+                }
                 log.switch(is_on, has_gtids)?;
             }
             log.complete_switch(has_gtids)?;
@@ -90,7 +97,9 @@ impl SessionManager {
             if head.revision == *revision {
                 is_done = log.sequence()?;
             }
-            self.apply_retention(&log)?;
+            if self.instance.host.binary_log_request(&self.instance.variables)?.is_some() {
+                self.apply_retention(&log)?;
+            }
         }
         is_done &= log.delete_purged_rows()?;
         *revision = log.head()?.map_or(0, |head| head.revision);

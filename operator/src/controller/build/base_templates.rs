@@ -11,6 +11,7 @@
 use crds::names::Component;
 use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
+use node_api::SettingsGeneration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
@@ -36,6 +37,17 @@ pub(crate) struct BaseTemplates {
     /// The revision assumed for pods without a revision annotation, which an older operator created.
     #[serde(rename = "unmarked")]
     pub(crate) legacy_revision: Option<String>,
+    /// Absent until this operator sets the instances' image, because an earlier operator's template must not change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings: Option<TemplateSettings>,
+}
+
+/// The generation in which the parameters and promotion tiers of a pod template last changed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct TemplateSettings {
+    generation: SettingsGeneration,
+    hash: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -70,6 +82,7 @@ impl BaseTemplates {
         BaseTemplates {
             images: vec![PodTemplateForImage { image, base_template: template.clone() }],
             legacy_revision,
+            settings: None,
         }
     }
 
@@ -84,6 +97,22 @@ impl BaseTemplates {
 
     pub(crate) fn current_template(&self) -> Value {
         self.images.last().map(|entry| entry.base_template.clone()).unwrap_or_default()
+    }
+
+    /// Records the instances' settings, and returns the generation that their pod template must have, if any. It stays
+    /// the same while the settings do, so that scaling does not change the template.
+    pub(super) fn update_settings(
+        &mut self,
+        desired: &ValidatedCluster,
+        current: &SettingsGeneration,
+        is_new_image: bool,
+    ) -> Option<&SettingsGeneration> {
+        let text = json!([current.source, desired.parameters, Vec::from_iter(desired.tiers())]).to_string();
+        let hash = format!("{:016x}", xxh3_64(text.as_bytes()));
+        if is_new_image || self.settings.as_ref().is_some_and(|settings| settings.hash != hash) {
+            self.settings = Some(TemplateSettings { generation: current.clone(), hash });
+        }
+        self.settings.as_ref().map(|settings| &settings.generation)
     }
 
     /// Makes `image` the current image. If no base pod template is stored for it, and it is the operator's
@@ -205,6 +234,24 @@ mod tests {
             (back.current_image(), back.current_template()),
             (Some("a:1"), base_templates(&[]).current_template())
         );
+    }
+
+    #[test]
+    fn generation_starts_with_a_new_image_and_changes_only_with_the_settings() {
+        let mut templates = base_templates(&[]);
+        let mut update = |desired: &ValidatedCluster, current: &str, is_new_image| {
+            let generation = templates.update_settings(desired, &current.parse().unwrap(), is_new_image);
+            generation.map(ToString::to_string).unwrap_or_default()
+        };
+        let tiered = shop(|spec| _ = spec.promotion_tiers.insert("shop-2".to_owned(), 0));
+        let mut changed = tiered.clone();
+        changed.parameters.insert("wait_timeout".to_owned(), "5".to_owned());
+        assert_eq!(update(&changed, "a:1", false), "");
+        assert_eq!(update(&shop(|_| {}), "a:2", true), "a:2");
+        assert_eq!(update(&shop(|spec| spec.instances = 5), "a:3", false), "a:2");
+        assert_eq!(update(&tiered, "a:4", false), "a:4");
+        assert_eq!(update(&changed, "a:5", false), "a:5");
+        assert_eq!(update(&changed, "b:1", false), "b:1");
     }
 
     #[test]

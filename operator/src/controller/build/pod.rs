@@ -283,7 +283,8 @@ fn merge_spread_constraints(
     pod["topologySpreadConstraints"] = json!(all);
 }
 
-/// Sets the cache size, server variables and promotion tiers on an instance container.
+/// Sets the cache size, server variables and promotion tiers on an instance container. The pod keeps these values, but
+/// its instance prefers newer ones from the volume.
 fn apply_instance_settings(container: &mut Value, desired: &ValidatedCluster) {
     let mut command: Vec<String> = Vec::new();
     let mut old = container["command"].as_array().into_iter().flatten().filter_map(Value::as_str);

@@ -250,6 +250,16 @@ fn promotion_tiers_are_passed_as_a_list() {
 }
 
 #[test]
+fn only_instances_get_the_generation_of_their_settings() {
+    let pinned =
+        ObservedBuildInputs { settings_generation: "u-1:7".parse().ok(), ..ObservedBuildInputs::default() };
+    let variable = json!({ "name": "BOREALIS_SETTINGS_GENERATION", "value": "u-1:7" }).to_string();
+    let mut objects = desired_objects(&shop(|_| {}), &owner(), &settings(), &pinned);
+    objects.retain(|object| object.body["spec"]["template"].to_string().contains(&variable));
+    assert_eq!(Vec::from_iter(objects.iter().map(|object| object.child.name.as_str())), ["shop"]);
+}
+
+#[test]
 fn scaling_does_not_change_pod_template() {
     for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
         let template = |instances| {

@@ -2,9 +2,10 @@
 
 use crds::names::Component;
 use crds::validate::ValidatedCluster;
+use node_api::SETTINGS_GENERATION_VARIABLE;
 use serde_json::{Value, json};
 
-use super::base_templates::BaseTemplates;
+use super::object_store::extend_json_array;
 use super::pod_settings::apply_pod_settings;
 use super::{
     ActiveComponents, DesiredObject, ObservedBuildInputs, OwnerCluster, bootstrap, new_object,
@@ -31,8 +32,7 @@ pub(super) fn storage_stateful_set(
     if let Some(class) = &desired.storage_class {
         claim["spec"]["storageClassName"] = json!(class);
     }
-    let mut set =
-        stateful_set(desired, owner, settings, Component::Storage, pinned.workloads.storage.clone());
+    let mut set = stateful_set(desired, owner, settings, Component::Storage, pinned);
     bootstrap::add_bootstrap_container(&mut set.body["spec"]["template"], pinned.bootstrap.as_ref());
     apply_pod_settings(&mut set.body["spec"]["template"], &desired.storage_template);
     let is_active = ActiveComponents::compute(desired, pinned).storage;
@@ -50,8 +50,7 @@ pub(super) fn instance_stateful_set(
     settings: &OperatorSettings,
     pinned: &ObservedBuildInputs,
 ) -> DesiredObject {
-    let mut set =
-        stateful_set(desired, owner, settings, Component::Instance, pinned.workloads.instances.clone());
+    let mut set = stateful_set(desired, owner, settings, Component::Instance, pinned);
     apply_pod_settings(&mut set.body["spec"]["template"], &desired.instance_template);
     let is_active = ActiveComponents::compute(desired, pinned).instances;
     set.body["spec"]["replicas"] = json!(if is_active { desired.instances } else { 0 });
@@ -72,19 +71,32 @@ fn stateful_set(
     owner: &OwnerCluster,
     settings: &OperatorSettings,
     component: Component,
-    pinned: BaseTemplates,
+    pinned: &ObservedBuildInputs,
 ) -> DesiredObject {
     let image = desired.image.as_deref().unwrap_or(&settings.image);
-    let base_templates =
-        pinned.with_image(image, &settings.image, || pod::base_template(desired, component, settings));
+    let existing = match component {
+        Component::Instance => &pinned.workloads.instances,
+        Component::Storage => &pinned.workloads.storage,
+    };
+    let mut base_templates = existing
+        .clone()
+        .with_image(image, &settings.image, || pod::base_template(desired, component, settings));
+    let generation = pinned.settings_generation.as_ref().filter(|_| component == Component::Instance);
+    let generation = generation.and_then(|current| {
+        base_templates.update_settings(desired, current, existing.current_image() != Some(image)).cloned()
+    });
     let mut metadata = owned_metadata(owner, &desired.name, &stateful_set_name(desired, component), &[]);
     metadata["annotations"] = base_templates.annotation();
-    let template: Value = pod::apply_overrides(
+    let mut template: Value = pod::apply_overrides(
         base_templates.current_template(),
         desired,
         component,
         (image, &settings.image_pull_policy),
     );
+    if let Some(generation) = generation {
+        let variable = json!({ "name": SETTINGS_GENERATION_VARIABLE, "value": generation.to_string() });
+        extend_json_array(&mut template["spec"]["containers"][0]["env"], vec![variable]);
+    }
     let spec = json!({
         "spec": {
             // Start all pods in parallel: none may wait for another to become ready, especially after a full

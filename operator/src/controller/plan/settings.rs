@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crds::validate::ValidatedCluster;
-use node_api::InstanceSettings;
+use node_api::{InstanceSettings, InstanceState, SettingsUpdate};
 
 use super::ReconcileStep;
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
@@ -14,13 +14,28 @@ fn desired_settings(desired: &ValidatedCluster, ordinal: u16) -> InstanceSetting
     InstanceSettings { parameters: desired.parameters.clone(), tier: desired.tier(ordinal) }
 }
 
-/// Plans a settings update for each ready instance whose settings differ from the spec.
+/// Plans a settings update for each instance whose settings differ from the spec. Even a generation with unchanged
+/// settings must be stored, or a pod from the template of an earlier generation could overwrite them.
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
+    let generation = observed.settings_generation();
     let outdated = |instance: &ObservedInstance| {
         let settings = desired_settings(desired, instance.ordinal);
-        let status = instance.live_status().filter(|status| status.ready)?;
-        let differs = status.settings.as_ref()?.told != settings;
-        let address = instance.pod.as_ref()?.address.filter(|_| differs)?;
+        let status = instance.live_status()?;
+        let reported = status.settings.as_ref()?;
+        let differs =
+            reported.told != settings || reported.generation.as_ref().is_some_and(|it| *it != generation);
+        // Releases that report no generation accept settings only once they have started.
+        let is_starting = matches!(status.state, InstanceState::Starting | InstanceState::Recovering);
+        let accepts_settings = status.ready || is_starting && reported.generation.is_some();
+        let address = instance.pod.as_ref()?.address.filter(|_| differs && accepts_settings)?;
+        let tiers =
+            (0..desired.instances).map(|ordinal| (desired.name.instance(ordinal), desired.tier(ordinal)));
+        let settings = SettingsUpdate {
+            settings,
+            generation: Some(generation.clone()),
+            tiers: tiers.collect(),
+            ..SettingsUpdate::default()
+        };
         Some(ReconcileStep::SendSettings { instance: address, settings })
     };
     observed.instances.iter().filter_map(outdated).collect()
@@ -102,6 +117,28 @@ mod tests {
         assert_eq!(steps(&desired, &observed).len(), 3);
         assert!(none_needs_restart(&desired, &observed));
         assert!(steps(&default_spec(), &observed).is_empty());
+    }
+
+    #[test]
+    fn instance_that_stores_settings_gets_each_generation_even_while_it_starts() {
+        let sent = |reported: &str, state| {
+            let mut observed = cluster_with_settings(|current| current.generation = reported.parse().ok());
+            (observed.owner.uid, observed.generation) = ("uid".to_owned(), 5);
+            for instance in &mut observed.instances {
+                let Some(NodeStatus::Instance(status)) = &mut instance.node.status else { continue };
+                (status.state, status.ready) = (state, state == InstanceState::Available);
+            }
+            steps(&default_spec(), &observed).pop()
+        };
+        let Some(ReconcileStep::SendSettings { settings, .. }) = sent("uid:4", InstanceState::Starting)
+        else {
+            panic!("the settings are sent");
+        };
+        assert_eq!((settings.generation, settings.tiers.len()), ("uid:5".parse().ok(), 3));
+        assert!(sent("other:9", InstanceState::Available).is_some());
+        assert_eq!(sent("uid:5", InstanceState::Available), None);
+        assert_eq!(sent("uid:4", InstanceState::Stopping), None);
+        assert_eq!(sent("an earlier release", InstanceState::Available), None);
     }
 
     #[test]

@@ -150,6 +150,11 @@ pub fn volume_settings_key() -> Key {
     catalog_key(KIND_VOLUME_SETTINGS, &[])
 }
 
+/// Returns the key of the row that holds the cluster's parameters and promotion tiers.
+pub fn cluster_settings_key() -> Key {
+    catalog_key(KIND_VOLUME_SETTINGS, &[b"cluster"])
+}
+
 /// Returns the key of a stored procedure or function. Routine names are case-insensitive.
 pub fn routine_key(database: &str, name: &str, function: bool) -> Key {
     let kind = if function { KIND_FUNCTION } else { KIND_PROCEDURE };

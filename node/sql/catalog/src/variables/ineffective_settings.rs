@@ -228,6 +228,11 @@ pub fn needs_restart(name: &str) -> bool {
     parameter_definition(name).is_ok_and(|variable| variable.effect == VariableAssignmentEffect::AtStartup)
 }
 
+/// Returns whether this parameter turns the binary log on or off.
+pub fn switches_binary_log(name: &str) -> bool {
+    parameter_definition(name).is_ok_and(|variable| matches!(variable.name, "log_bin" | "binlog_format"))
+}
+
 /// As in MySQL's server options, `-` and `_` are interchangeable in a parameter's name.
 fn normalize_parameter_name(name: &str) -> String {
     name.to_ascii_lowercase().replace('-', "_")
