@@ -8,14 +8,18 @@ use serde_json::Value;
 
 use super::base_templates::ANNOTATION_BASE_TEMPLATES;
 use super::tests::{owner, settings};
-use super::{ExistingWorkloads, desired_objects};
+use super::{ExistingWorkloads, ObservedBuildInputs, desired_objects};
 use crate::child_cache::ChildKind;
 
 #[test]
 fn pod_templates_and_revisions_of_released_manifests_are_unchanged() {
-    let files = [include_str!("released/4134f1c5.jsonl"), include_str!("released/b1a5f537.jsonl")];
+    let files = [
+        include_str!("released/4134f1c5.jsonl"),
+        include_str!("released/b1a5f537.jsonl"),
+        include_str!("released/352d208f.jsonl"),
+    ];
     let cases: Vec<&str> = files.into_iter().flat_map(str::lines).collect();
-    assert_eq!(cases.len(), 7);
+    assert_eq!(cases.len(), 12);
     for case in cases {
         let case: Value = serde_json::from_str(case).expect("each line is JSON");
         let spec = serde_json::from_value(case["spec"].clone()).expect("the spec still parses");
@@ -30,7 +34,8 @@ fn pod_templates_and_revisions_of_released_manifests_are_unchanged() {
             instances: base_templates("shop"),
             ..ExistingWorkloads::default()
         };
-        let mut objects = desired_objects(&desired, &owner(), &settings(), &workloads.into());
+        let pinned = ObservedBuildInputs { settings_generation: "u-1:7".parse().ok(), ..workloads.into() };
+        let mut objects = desired_objects(&desired, &owner(), &settings(), &pinned);
         objects.retain(|object| object.child.kind == ChildKind::StatefulSet);
         assert_eq!(objects.len(), released.len());
         for object in objects {
