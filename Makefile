@@ -9,6 +9,7 @@ SEED ?=
 SEEDS ?=
 MODE ?= single-master
 ROW_LOCKS ?=
+WORKLOAD ?=
 SECONDS ?= 60
 FULL ?=
 ONLY ?=
@@ -216,8 +217,8 @@ bugs-test: suite-tools ## Check that `playground test` finds the bugs of e2e/bug
 	@$(if $(ONLY),,$(stage) $@-tutorial 600 e2e/docs.sh docs/tutorials/finding-bugs.md)
 
 checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
-	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30
-	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30
+	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 MYSQL_HOME=
+	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 MYSQL_HOME=
 
 docs-test: suite-tools book ## Run the commands of the README, the quickstart and the multi-master tutorial as they are written
 	@$(stage) $@ 600 e2e/docs.sh
@@ -241,11 +242,12 @@ install-test: ## Install the last commit with `cargo install --git` and run a cl
 	@.ci/setup build e2e
 	@e2e/cargo_install.sh $(if $(filter debug,$(PROFILE)),--debug)
 
-faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, SECONDS=N, SEED=x
-	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)" ]; then echo "ROW_LOCKS needs a playground; use MODE=multi-master" >&2; exit 2; fi
+faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, WORKLOAD=transactions|random-ddl, SECONDS=N, SEED=x; MYSQL_HOME attaches a MySQL replica
+	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)$(WORKLOAD)" ]; then echo "ROW_LOCKS and WORKLOAD need a playground; use MODE=multi-master" >&2; exit 2; fi
 	@if [ "$(MODE)" = kubernetes ]; then FAULT_SECONDS=$(SECONDS) FAULT_SEED=$(SEED) e2e/run.sh faults; else \
 	  $(TARGET)/debug/e2e-check playground --mode $(MODE) --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) \
-	    $(if $(ROW_LOCKS),--row-locks $(ROW_LOCKS)); fi
+	    $(if $(ROW_LOCKS),--row-locks $(ROW_LOCKS)) $(if $(WORKLOAD),--workload $(WORKLOAD)) \
+	    $(if $(MYSQL_HOME),--mysql-home "$(MYSQL_HOME)"); fi
 
 restore-test: workspace ## Clone and backtrack a busy cluster to N random points in time (100; 10 on Kubernetes); MODE and SEED as for faults
 	@if [ "$(MODE)" = kubernetes ]; then MOMENTS=$(N) MOMENT_SEED=$(SEED) e2e/run.sh moments; else \

@@ -98,6 +98,20 @@ pub(crate) struct PlaygroundArgs {
     /// Keep the playground running, and keep its directory, if there is an anomaly.
     #[arg(long)]
     pub(crate) keep: bool,
+    /// Run only these workloads. By default, both run: together, or for 300 seconds or more one after the other.
+    #[arg(long, value_enum)]
+    pub(crate) workload: Option<WorkloadGroup>,
+    /// Turn the binary log on, and attach the MySQL 8.0 in DIR/bin/mysqld as a replica of the random DDL workload.
+    #[arg(long, value_name = "DIR", conflicts_with = "data_dir")]
+    pub(crate) mysql_home: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum WorkloadGroup {
+    /// Transactions, locks and queues, with occasional schema changes.
+    Transactions,
+    /// Concurrent random schema changes, beside writes.
+    RandomDdl,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

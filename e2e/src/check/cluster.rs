@@ -131,6 +131,10 @@ pub(crate) fn sibling_binary(program: &str) -> Result<PathBuf, ClusterError> {
     Ok(own.with_file_name(program))
 }
 
+pub(crate) fn create_temp_dir() -> Result<tempfile::TempDir, ClusterError> {
+    tempfile::tempdir().map_err(|source| ClusterError::Write { path: std::env::temp_dir(), source })
+}
+
 fn output(command: &mut Command) -> Result<Output, ClusterError> {
     let program = command.get_program().to_string_lossy().into_owned();
     command.output().map_err(|source| ClusterError::Spawn { program, source })

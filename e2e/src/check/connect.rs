@@ -79,6 +79,20 @@ impl ClientConnection<'_> {
         })
     }
 
+    /// Gives access to the driver, for a caller that judges the server's errors itself.
+    pub(crate) fn with_driver<T>(
+        &mut self,
+        statements: impl FnOnce(&mut Conn) -> mysql::Result<T>,
+    ) -> mysql::Result<T> {
+        // After a timeout, the next response could belong to the previous statement.
+        if self.broken {
+            return Err(std::io::Error::from(std::io::ErrorKind::NotConnected).into());
+        }
+        let result = statements(&mut self.conn);
+        self.broken |= !matches!(result, Ok(_) | Err(mysql::Error::MySqlError(_)));
+        result
+    }
+
     /// Runs a statement and returns the number of affected rows.
     pub(crate) fn run(&mut self, statement: &str) -> Result<u64, StatementError> {
         let result = self.conn.query_drop(statement);
@@ -192,6 +206,13 @@ impl<'a> Connector<'a> {
     pub(crate) fn switch_endpoint(&mut self) {
         self.connection = None;
         self.next += 1;
+    }
+
+    /// Makes the next connection go to this endpoint. Closes a connection to another one.
+    pub(crate) fn select_endpoint(&mut self, number: usize) {
+        if number % self.endpoints.len() != self.next % self.endpoints.len() {
+            (self.connection, self.next) = (None, number);
+        }
     }
 
     fn connect(&self) -> Option<ClientConnection<'a>> {

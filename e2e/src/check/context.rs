@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex};
+use std::sync::{Condvar, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use consistency_checker::{ClientOutcome, Micros};
@@ -23,7 +23,7 @@ const BURST_MICROS: Micros = 100_000;
 pub(crate) struct RunContext {
     pub(crate) seed: u64,
     pub(crate) probe_commits: ProbeCommits,
-    began: Instant,
+    began: OnceLock<Instant>,
     /// The time over which [`TRANSACTIONS_MAX`] transactions are spread, or 0 for no limit.
     planned_micros: Micros,
     /// End time of the run, or `Micros::MAX` while it is running.
@@ -51,7 +51,7 @@ impl RunContext {
         RunContext {
             seed,
             probe_commits: ProbeCommits::default(),
-            began: Instant::now(),
+            began: OnceLock::new(),
             planned_micros: 0,
             finished: AtomicU64::new(Micros::MAX),
             over: Mutex::new(false),
@@ -71,8 +71,9 @@ impl RunContext {
         RunContext { planned_micros: seconds * 1_000_000, ..self }
     }
 
+    /// The first call starts the clock, so that the set-up does not count as a stall.
     pub(crate) fn now(&self) -> Micros {
-        Micros::try_from(self.began.elapsed().as_micros())
+        Micros::try_from(self.began.get_or_init(Instant::now).elapsed().as_micros())
             .expect("the run's duration fits in u64 microseconds")
     }
 
@@ -97,6 +98,10 @@ impl RunContext {
         self.finished.store(self.now(), Ordering::Relaxed);
         *self.over.lock().expect("the mutex is not poisoned") = true;
         self.ended.notify_all();
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        *self.over.lock().expect("the mutex is not poisoned")
     }
 
     pub(crate) fn next_connection(&self) -> u64 {

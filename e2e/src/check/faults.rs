@@ -139,6 +139,12 @@ pub(crate) struct ClusterTopology {
     pub(crate) single_master: bool,
 }
 
+impl ClusterTopology {
+    pub(crate) fn process_names(&self) -> Vec<String> {
+        self.instances.iter().chain(self.storage.iter().map(|(name, _)| name)).cloned().collect()
+    }
+}
+
 /// An endless sequence of fault rounds, derived from a seed.
 pub(crate) struct FaultSchedule {
     random: Random,
@@ -203,10 +209,7 @@ impl FaultSchedule {
             FaultKind::Quorum => *self.random.pick(&[FaultAction::Kill, FaultAction::Pause]),
         };
         let targets = match kind {
-            FaultKind::All => {
-                let storage = self.members.storage.iter().map(|(name, _)| name);
-                FaultTargets::Named(self.members.instances.iter().chain(storage).cloned().collect())
-            }
+            FaultKind::All => FaultTargets::Named(self.members.process_names()),
             FaultKind::Zone => {
                 let zone = self.random.pick(&self.members.storage).1.clone();
                 let inside = self.members.storage.iter().filter(|(_, other)| *other == zone);

@@ -11,9 +11,11 @@ mod cluster;
 mod connect;
 mod context;
 mod faults;
+mod mysql_replica;
 mod point_in_time;
 mod progress;
 mod random;
+mod random_ddl;
 mod report;
 mod run;
 mod tables;
@@ -33,6 +35,7 @@ use cluster::kubernetes::KubernetesCluster;
 use cluster::playground::{PlaygroundCluster, PlaygroundOptions};
 use cluster::sibling_binary;
 use faults::FaultKind;
+use run::Workloads;
 
 /// An error that prevented the check from running.
 #[derive(Debug, thiserror::Error)]
@@ -135,6 +138,7 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
             cuttable: faults::needs_partitions(&kinds),
             cache_bytes: args.cache_bytes,
             keeps_archive: false,
+            has_binary_log: args.mysql_home.is_some(),
         }),
     };
     let playground = playground.map_err(CheckError::Cluster)?;
@@ -142,7 +146,12 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
         let reason = "the playground was started without --cuttable; select other faults with --faults";
         return Err(CheckError::UnsupportedFault { fault: "a network partition", reason });
     }
-    let clean = run::run(&playground, &kinds, &args.run);
+    let mut clean = Ok(true);
+    for workloads in Workloads::for_playground(args) {
+        if matches!(clean, Ok(true)) {
+            clean = run::run(&playground, &kinds, &args.run, workloads);
+        }
+    }
     if !matches!(clean, Ok(true)) {
         print_line(&format!("process logs: {}", playground.logs().display()));
         if args.keep {
@@ -174,7 +183,7 @@ fn kubernetes(args: &KubernetesArgs) -> Result<bool, CheckError> {
     }
     let cluster = KubernetesCluster::new(&args.at.namespace, &args.cluster, args.at.through)
         .map_err(CheckError::Cluster)?;
-    run::run(&cluster, &kinds, &args.run)
+    run::run(&cluster, &kinds, &args.run, Workloads::TRANSACTIONS)
 }
 
 fn point_in_time(args: &PointInTimeRecoveryArgs) -> Result<bool, CheckError> {
@@ -192,6 +201,7 @@ fn point_in_time(args: &PointInTimeRecoveryArgs) -> Result<bool, CheckError> {
         cuttable: false,
         cache_bytes: None,
         keeps_archive: true,
+        has_binary_log: false,
     });
     let playground =
         playground.and_then(PlaygroundCluster::wait_until_restorable).map_err(CheckError::Cluster)?;

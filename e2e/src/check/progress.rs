@@ -16,9 +16,11 @@ pub(crate) enum Workload {
     JobQueue,
     Schema,
     Freshness,
+    RandomDdl,
+    RandomDdlWrites,
 }
 
-const WORKLOADS: [(Workload, &str); 9] = [
+const WORKLOADS: [(Workload, &str); 11] = [
     (Workload::Lists, "lists"),
     (Workload::Serializable, "serializable"),
     (Workload::Bank, "bank"),
@@ -28,6 +30,8 @@ const WORKLOADS: [(Workload, &str); 9] = [
     (Workload::JobQueue, "job queue"),
     (Workload::Schema, "schema changes"),
     (Workload::Freshness, "routines and grants"),
+    (Workload::RandomDdl, "random DDL"),
+    (Workload::RandomDdlWrites, "writes beside random DDL"),
 ];
 
 /// The number of committed writes of each workload.
@@ -39,13 +43,15 @@ impl WorkloadProgress {
         self.0[workload as usize] += 1;
     }
 
-    /// Returns the names of the workloads that have committed nothing since `earlier`.
-    pub(crate) fn idle_since(&self, earlier: &WorkloadProgress, changes_schema: bool) -> Vec<&'static str> {
+    /// Returns the names of the running workloads that have committed nothing since `earlier`.
+    pub(crate) fn idle_since(
+        &self,
+        earlier: &WorkloadProgress,
+        is_running: impl Fn(Workload) -> bool,
+    ) -> Vec<&'static str> {
         WORKLOADS
             .into_iter()
-            .filter(|(workload, _)| {
-                changes_schema || !matches!(workload, Workload::Schema | Workload::Freshness)
-            })
+            .filter(|(workload, _)| is_running(*workload))
             .filter(|(workload, _)| self.0[*workload as usize] == earlier.0[*workload as usize])
             .map(|(_, name)| name)
             .collect()
@@ -73,7 +79,7 @@ mod tests {
                 progress.record_commit(workload);
             }
         }
-        assert_eq!(progress.idle_since(&earlier, true), ["named locks", "schema changes"]);
-        assert_eq!(progress.idle_since(&earlier, false), ["named locks"]);
+        assert_eq!(progress.idle_since(&earlier, |_| true), ["named locks", "schema changes"]);
+        assert_eq!(progress.idle_since(&earlier, |workload| workload != Workload::Schema), ["named locks"]);
     }
 }

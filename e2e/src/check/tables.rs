@@ -196,7 +196,7 @@ fn read_single_row_lists(conn: &mut Conn) -> mysql::Result<BTreeMap<u32, Vec<u32
     Ok(rows.into_iter().map(|(list, text)| (list, parse_elements(&text))).collect())
 }
 
-fn retry_until_timeout<T>(mut attempt: impl FnMut() -> mysql::Result<T>) -> mysql::Result<T> {
+pub(crate) fn retry_until_timeout<T>(mut attempt: impl FnMut() -> mysql::Result<T>) -> mysql::Result<T> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match attempt() {

@@ -10,7 +10,9 @@ use serde_json::Value;
 
 use super::super::args::RowLockScope;
 use super::super::faults::{ClusterTopology, FaultAction, FaultTargets, InjectedFault};
-use super::{ClusterEndpoints, ClusterError, Endpoint, TestCluster, retry_until_timeout, run, run_all};
+use super::{
+    ClusterEndpoints, ClusterError, Endpoint, TestCluster, create_temp_dir, retry_until_timeout, run, run_all,
+};
 
 /// How long to retry the playground's `start` command, which is rejected while the node's previous process is
 /// still exiting.
@@ -31,6 +33,8 @@ pub(crate) struct PlaygroundOptions {
     pub(crate) cache_bytes: Option<u64>,
     /// Whether to set a backtrack window, which enables the archive.
     pub(crate) keeps_archive: bool,
+    /// Whether to write a binary log with GTIDs.
+    pub(crate) has_binary_log: bool,
 }
 
 /// A playground that this process has started or attached to.
@@ -52,15 +56,16 @@ impl PlaygroundCluster {
         let mode = if options.single_master { "SingleMaster" } else { "MultiMaster" };
         let (instances, nodes) = (options.instances, options.storage_nodes);
         let window = if options.keeps_archive { "  backtrackWindow: 24h\n" } else { "" };
-        let parameters = match options.row_locks {
-            Some(RowLockScope::Instance) => "  parameters: {borealis_row_locks: INSTANCE}\n",
-            Some(RowLockScope::Cluster) => "  parameters: {borealis_row_locks: CLUSTER}\n",
-            None => "",
-        };
+        let row_locks = options.row_locks.map(|scope| match scope {
+            RowLockScope::Instance => "borealis_row_locks: INSTANCE",
+            RowLockScope::Cluster => "borealis_row_locks: CLUSTER",
+        });
+        let log = options.has_binary_log.then_some("binlog_format: ROW, gtid_mode: 'ON'");
+        let parameters = row_locks.into_iter().chain(log).collect::<Vec<_>>().join(", ");
         let manifest = format!(
             "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {{name: check}}\nspec:\n  \
              mode: {mode}\n  instances: {instances}\n  storage: {{nodes: {nodes}, size: 1Gi}}\n  database: app\n\
-             {window}{parameters}"
+             {window}  parameters: {{{parameters}}}\n"
         );
         std::fs::write(&file, manifest)
             .map_err(|source| ClusterError::Write { path: file.clone(), source })?;
@@ -268,10 +273,6 @@ impl Drop for PlaygroundCluster {
             let _ = run(&mut self.command(&["down"]));
         }
     }
-}
-
-fn create_temp_dir() -> Result<tempfile::TempDir, ClusterError> {
-    tempfile::tempdir().map_err(|source| ClusterError::Write { path: std::env::temp_dir(), source })
 }
 
 fn parse_topology(state: &Value) -> Result<ClusterTopology, ClusterError> {
