@@ -504,7 +504,7 @@ impl<'a> DdlExecutor<'a> {
         for table in tables {
             let is_included =
                 |child: &ReferencingForeignKey| tables.iter().any(|table| table.id == child.table.id);
-            let children = self.catalog.referencing_foreign_keys(table)?;
+            let children = self.children_of_locked_table(table)?;
             // Report the oldest referencing table.
             let oldest =
                 children.iter().filter(|child| !is_included(child)).min_by_key(|child| child.table.id);

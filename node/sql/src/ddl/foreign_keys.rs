@@ -1,10 +1,16 @@
 //! Dependencies between definitions. Foreign keys follow renamed tables and columns, and anything that a
 //! foreign key, generated column or CHECK constraint needs cannot be dropped.
 
+use std::sync::Arc;
+
 use node_schema_change::RowBatches;
-use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, check_identifier_length, column_ordinals};
+use node_sql_catalog::catalog::{
+    ForeignKey, IndexDef, ReferencingForeignKey, TableDef, check_identifier_length, column_ordinals,
+};
 use node_sql_catalog::schema::partitions::Partitioning;
-use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, scan_all};
+use node_sql_catalog::storage::catalog_rows::{
+    all_tables_range, decode, definition_key, matches_table_version, scan_all,
+};
 use node_sql_catalog::storage::encoding::decode_row;
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_parser::referenced_column_names;
@@ -345,6 +351,21 @@ impl DdlExecutor<'_> {
         self.normalize_partitions(new)
     }
 
+    /// Returns the foreign keys to a table whose definition the statement has locked and not written yet.
+    pub(super) fn children_of_locked_table(
+        &self,
+        table: &TableDef,
+    ) -> SqlResult<Arc<Vec<ReferencingForeignKey>>> {
+        // A new child table increments its parent's version. The lock can return that version before snapshots, and
+        // thus the catalog cache, include the child.
+        let key = definition_key(table);
+        let row = self.catalog_session().transaction(|txn| Ok(txn.get(&key, ReadMode::Snapshot)?))?;
+        if !row.is_some_and(|row| matches_table_version(&row, table)) {
+            return Err(SqlError::ddl_wait_timeout(table.id));
+        }
+        self.catalog.referencing_foreign_keys(table)
+    }
+
     /// Updates the foreign keys of other tables that reference a changed table. The changed table is locked,
     /// so no new foreign key to it can be added concurrently.
     pub(super) fn update_referencing_tables(
@@ -355,7 +376,7 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<()> {
         // A multi-table RENAME may have created references that the catalog cache does not show yet.
         let renamed = (&old.database, &old.name) != (&new.database, &new.name);
-        if old.temporary.is_some() || !renamed && self.catalog.referencing_foreign_keys(old)?.is_empty() {
+        if old.temporary.is_some() || !renamed && self.children_of_locked_table(old)?.is_empty() {
             return Ok(());
         }
         let quoted_name = serde_json::to_vec(&old.name).map_err(SqlError::internal)?;

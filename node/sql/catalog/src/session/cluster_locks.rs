@@ -19,7 +19,7 @@ mod schema_changes;
 mod tables;
 mod watch;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -71,8 +71,9 @@ pub trait FailureDetector: Send + Sync + 'static {
 pub struct SessionClusterLocks {
     /// The fence token of each lock request of the session.
     fence_tokens: Arc<Mutex<Vec<u64>>>,
-    /// The named locks that the session holds, each with its recursion count.
-    named: Mutex<HashMap<String, (RequestGuard, u64)>>,
+    /// The named locks that the session holds, each with its recursion count. They are released in name order, which
+    /// keeps the simulation repeatable.
+    named: Mutex<BTreeMap<String, (RequestGuard, u64)>>,
 }
 
 /// An instance's access to the cluster's locks.
