@@ -36,11 +36,13 @@ mod base_backups;
 mod listener;
 mod pause;
 mod settings;
+mod simulation;
 pub(crate) use archive::ArchiveApi;
 pub(crate) use base_backups::BaseBackupApi;
 use listener::OptionalTlsListener;
 pub(crate) use pause::PauseFn;
 use settings::SettingsApi;
+pub(crate) use simulation::EndSimulationFn;
 
 /// Number of status lines buffered for a slow watcher. Only the newest matters, so one is enough.
 const WATCH_BUFFER_LINES: usize = 1;
@@ -97,6 +99,7 @@ impl HttpState {
 pub(crate) struct InstanceApi {
     pub(crate) step_down: StepDownFn,
     pub(crate) pause: PauseFn,
+    pub(crate) end_simulation: EndSimulationFn,
     /// The `Authorization` header that privileged requests currently require.
     pub(crate) authorization: watch::Receiver<String>,
     /// Traces how the instance's next write is committed or aborted.
@@ -165,6 +168,7 @@ where
         .route("/v1/resign", post(step_down))
         .route("/v1/settings", post(settings::update_settings))
         .route("/v1/pause", post(pause::prepare))
+        .route("/v1/end-simulation", post(simulation::end))
         .route("/v1/addresses", post(address_hints::replace))
         .route("/v1/seed", post(base_backups::create))
         .route("/v1/moment", post(archive::prepare_restore_point))

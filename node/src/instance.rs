@@ -71,9 +71,12 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
     let server = metrics_source.clone();
     let pause: PauseFn =
         Arc::new(move |request| server.prepare_pause(request.if_idle_seconds.map(Duration::from_secs)));
+    let server = metrics_source.clone();
+    let end_simulation: http::EndSimulationFn = Arc::new(move || server.end_simulation());
     let api = http::InstanceApi {
         step_down,
         pause,
+        end_simulation,
         authorization: login,
         next_write,
         arrival,

@@ -108,6 +108,12 @@ impl NodeClient {
         self.post("/v1/pause", request, Some(authorization)).await.map(drop)
     }
 
+    /// Makes a writer end all fault rules and other simulated faults.
+    pub async fn end_simulation(&self, authorization: &str) -> Result<(), ClientError> {
+        let request = self.request(Method::POST, "/v1/end-simulation", Some(authorization));
+        self.send(request, Bytes::new()).await.map(drop)
+    }
+
     /// Tells a node the IP addresses of the storage pods. Older releases respond with status 404.
     pub async fn send_address_hints(
         &self,

@@ -160,6 +160,18 @@ impl InstanceHandle {
             }
         }
     }
+    /// Runs `ALTER SYSTEM END SIMULATION`.
+    ///
+    /// # Errors
+    ///
+    /// Returns the message of the statement's error.
+    pub fn end_simulation(&self) -> Result<(), String> {
+        self.server
+            .get()
+            .ok_or("the instance is still starting")?
+            .end_simulation()
+            .map_err(|error| error.message)
+    }
     /// Returns the recent write conflicts whose sequence number is above `after`, each with its table and
     /// row.
     pub fn conflicts(&self, after: u64) -> Vec<(WriteConflict, String, String)> {

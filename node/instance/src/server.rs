@@ -236,6 +236,9 @@ impl MysqlServer {
     pub(crate) fn activity(&self) -> &ClientActivity {
         &self.backend.activity
     }
+    pub(crate) fn end_simulation(&self) -> SqlResult<()> {
+        self.backend.execute_internal("ALTER SYSTEM END SIMULATION")
+    }
     pub(crate) fn connections(&self) -> usize {
         self.server.registry().len()
     }

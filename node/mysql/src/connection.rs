@@ -307,6 +307,11 @@ impl Connection {
                 client
             }
         };
+        let (id, max) = (self.transport.entry.id, shared.backend.max_connections());
+        if !self.registry.admit(id, max, || client.handler.is_connection_admin()) {
+            tracing::info!(connection = id, user = identity.user, "too many connections");
+            return Err(MysqlError::too_many_connections());
+        }
         let encrypted = self.transport.encryption().is_some();
         self.transport.entry.record_login(&identity.user, encrypted, client.handler.as_ref());
         if is_new {

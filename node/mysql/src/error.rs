@@ -25,6 +25,9 @@ impl MysqlError {
     pub(crate) fn is_disconnect(&self) -> bool {
         self.code == 0
     }
+    pub(crate) fn too_many_connections() -> Self {
+        Self::new(1040, "08004", "Too many connections")
+    }
     pub(crate) fn malformed() -> Self {
         Self::new(1835, "HY000", "Malformed communication packet.")
     }

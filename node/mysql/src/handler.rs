@@ -54,7 +54,8 @@ pub trait Backend: Send + Sync + 'static {
     fn requires_tls(&self) -> bool {
         false
     }
-    /// Returns the current connection limit. One extra connection is accepted for the administrator.
+    /// Returns the current connection limit. One more connection is reserved
+    /// ([`Handler::is_connection_admin`]).
     fn max_connections(&self) -> usize {
         151
     }
@@ -222,6 +223,10 @@ pub trait Handler: Send {
     /// Restarts the session after COM_CHANGE_USER has authenticated another user. An error closes the
     /// connection.
     fn change_user(&mut self, info: ConnectionInfo) -> Result<(), MysqlError>;
+    /// Returns whether the user may take the connection that is reserved beyond `max_connections`.
+    fn is_connection_admin(&self) -> bool {
+        false
+    }
     /// Returns whether the user may kill the given connection (COM_PROCESS_KILL).
     fn may_kill(&self, _id: u32) -> bool {
         true

@@ -132,8 +132,7 @@ impl Reactor {
                 return;
             }
         };
-        // Allow one extra connection for the administrator.
-        let max = self.shared.backend.max_connections().saturating_add(1);
+        let max = self.shared.backend.max_connections();
         let entry = match self.shared.registry.add(peer, socket, pipe, max) {
             Ok(entry) => entry,
             // The server is shutting down: close the socket as if nothing were listening.
@@ -143,7 +142,7 @@ impl Reactor {
             }
             Err(socket) => {
                 tracing::info!(peer = peer.map(tracing::field::display), "too many connections");
-                return reject_connection(&socket, &MysqlError::new(1040, "08004", "Too many connections"));
+                return reject_connection(&socket, &MysqlError::too_many_connections());
             }
         };
         match Connection::send_greeting(&self.shared, entry) {

@@ -3,7 +3,7 @@
 //! Invariant: an interrupt reaches a session only while it executes a command, because both happen under the
 //! connection's lock. KILL QUERY on an idle connection does not affect its next statement.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -20,6 +20,11 @@ use crate::handler::{Handler, Interrupt};
 
 /// How long a query runs before the server starts checking whether its client has disconnected.
 const DISCONNECT_CHECK_DELAY: Duration = Duration::from_millis(500);
+/// How many clients beyond the connection limit may be logging in. With only one, the clients that keep
+/// reconnecting to a full server would keep the administrator from reaching the reserved connection.
+const EXTRA_LOGINS_MAX: usize = 64;
+/// How many abandoned connections do not count towards the limit. Each still has a thread.
+const RELEASED_MAX: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CloseReason {
@@ -319,6 +324,10 @@ pub struct ConnectionRegistry {
 #[derive(Default)]
 struct Connections {
     entries: BTreeMap<u32, Arc<ConnectionEntry>>,
+    /// The authenticated connections that count towards the limit, and whether each was admitted beyond it.
+    admitted: BTreeMap<u32, bool>,
+    /// The connections that no longer count ([`ConnectionRegistry::release`]).
+    released: BTreeSet<u32>,
     last: u32,
     accepted: u64,
     rejected: u64,
@@ -405,8 +414,8 @@ impl ConnectionRegistry {
         }
         all.entries.is_empty()
     }
-    /// Registers a connection. Gives the socket back if the registry is closed or already holds `max`
-    /// connections.
+    /// Registers a connection. Gives the socket back if the registry is closed, or if no user could be admitted
+    /// under the limit `max`.
     pub(crate) fn add(
         &self,
         peer: Option<SocketAddr>,
@@ -415,7 +424,8 @@ impl ConnectionRegistry {
         max: usize,
     ) -> Result<Arc<ConnectionEntry>, TcpStream> {
         let mut all = self.connections.lock();
-        if all.closed || all.entries.len() >= max {
+        let open = all.entries.len() - all.released.len();
+        if all.closed || all.admitted.len() > max || open > max.saturating_add(EXTRA_LOGINS_MAX) {
             all.rejected += u64::from(!all.closed);
             return Err(socket);
         }
@@ -428,12 +438,39 @@ impl ConnectionRegistry {
         let entry = Arc::new(ConnectionEntry::new(all.last, peer, socket, pipe, self.traffic.clone()));
         all.entries.insert(entry.id, Arc::clone(&entry));
         all.accepted += 1;
-        all.peak_connections = all.peak_connections.max(all.entries.len());
+        all.peak_connections = all.peak_connections.max(open.min(max) + 1);
         self.count.store(all.entries.len(), Ordering::Relaxed);
         Ok(entry)
     }
+    /// Counts a connection whose user has been authenticated, or returns false if the limit forbids that. Only an
+    /// administrator can exceed `max`, by one. COM_CHANGE_USER cannot pass that connection to another user.
+    pub(crate) fn admit(&self, id: u32, max: usize, is_admin: impl FnOnce() -> bool) -> bool {
+        let try_admit = |limit: usize| {
+            let mut all = self.connections.lock();
+            let is_reserved = all.admitted.get(&id).copied();
+            let others = all.admitted.len() - usize::from(is_reserved.is_some());
+            if is_reserved != Some(false) && others < limit {
+                all.admitted.insert(id, others >= max);
+            }
+            is_reserved == Some(false) || others < limit
+        };
+        // The privilege check can read the catalog, so it must not hold the lock.
+        let is_admitted = try_admit(max) || is_admin() && try_admit(max.saturating_add(1));
+        self.connections.lock().rejected += u64::from(!is_admitted);
+        is_admitted
+    }
+    /// Stops counting a connection towards the limit, because its client has left a statement that may not end
+    /// for a long time. The connection stays in the process list, so that KILL can reach it.
+    pub fn release(&self, id: u32) {
+        let mut all = self.connections.lock();
+        if all.released.len() < RELEASED_MAX && all.admitted.remove(&id).is_some() {
+            all.released.insert(id);
+        }
+    }
     pub(crate) fn remove(&self, id: u32) {
         let mut all = self.connections.lock();
+        all.admitted.remove(&id);
+        all.released.remove(&id);
         all.entries.remove(&id);
         self.count.store(all.entries.len(), Ordering::Relaxed);
         if all.entries.is_empty() {

@@ -123,6 +123,9 @@ pub(crate) enum PlaygroundCommand {
         #[arg(value_name = "NAME")]
         target: Option<String>,
     },
+    /// End all fault rules, like ALTER SYSTEM END SIMULATION, even if the cluster has no free connection.
+    #[command(after_help = "Example:\n  borealis-node playground end-simulation")]
+    EndSimulation,
     /// Simulate Aurora's DNS delay, replica lag, failover time and connection limit. With no arguments, show
     /// the current settings.
     #[command(

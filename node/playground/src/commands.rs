@@ -153,7 +153,7 @@ pub(crate) fn send_request(
     let timeout = match request {
         ControlRequest::Down | ControlRequest::Process(ProcessAction::Stop, _) => SHUTDOWN_TIMEOUT,
         ControlRequest::Snapshot { .. } | ControlRequest::Restore { .. } => control::SNAPSHOT_TIMEOUT,
-        ControlRequest::ResumeAndWait => RESUME_TIMEOUT,
+        ControlRequest::ResumeAndWait | ControlRequest::EndSimulation => RESUME_TIMEOUT,
         _ => REQUEST_TIMEOUT,
     };
     send_request_within(layout, request, timeout)

@@ -62,6 +62,8 @@ pub(crate) enum ControlRequest {
     SetCustomEndpoints(Vec<CustomEndpointSpec>),
     /// Switches the writer role over to the named replica, or to the best candidate.
     FailOver(Option<String>),
+    /// Ends all fault rules through the writers' HTTP API.
+    EndSimulation,
     /// Changes the simulated Aurora delays and limits, given as command-line arguments. With no arguments,
     /// reports the current settings.
     Realism(Vec<String>),

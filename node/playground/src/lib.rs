@@ -211,6 +211,7 @@ pub fn run(
         PlaygroundCommand::Resume(args) => process(ProcessAction::Resume, args),
         PlaygroundCommand::LoseDisk(args) => process(ProcessAction::LoseDisk, args),
         PlaygroundCommand::Failover { target } => failover::fail_over(&data_dir()?, target.as_deref()),
+        PlaygroundCommand::EndSimulation => send(ControlRequest::EndSimulation),
         PlaygroundCommand::Realism { settings } => send(ControlRequest::Realism(settings.clone())),
         PlaygroundCommand::Partition { name, peer, refuse, one_way } => {
             let kind = if *refuse { PartitionKind::Refusing } else { PartitionKind::Silent };

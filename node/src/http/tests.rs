@@ -79,6 +79,7 @@ fn serve_all(
     let instance = Some(InstanceApi {
         step_down: resign,
         pause: Arc::new(|request| request.if_idle_seconds.is_none()),
+        end_simulation: Arc::new(|| Ok(())),
         authorization: login,
         next_write,
         arrival,
@@ -170,6 +171,16 @@ fn step_down_requires_the_administrator_password() {
     assert!(post(login, r#"{"to":"shop-1"}"#).contains(" 202 "));
     assert!(post(login, "").contains(" 409 "));
     assert!(post(login, "{").contains(" 400 "));
+}
+
+#[test]
+fn ending_a_simulation_requires_the_administrator_password() {
+    let server = serve(instance(true, 1));
+    let post =
+        |headers: &str| http_request(&server, &format!("POST /v1/end-simulation HTTP/1.0\r\n{headers}\r\n"));
+    assert!(post("").contains(" 401 "));
+    // admin:secret
+    assert!(post("Authorization: Basic YWRtaW46c2VjcmV0\r\n").contains(" 204 "));
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! Fault rules, as applications with several sessions and bound parameters experience them.
 
-use mysql::Conn;
+use std::sync::Barrier;
+use std::time::Duration;
+
 use mysql::prelude::Queryable;
+use mysql::{Conn, OptsBuilder};
 
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, run};
 
@@ -187,4 +190,59 @@ fn several_writers_share_the_hits() {
         threads.map(|thread| thread.join().expect("no panic")).iter().sum()
     });
     assert_eq!((failures, query_value(&mut admin, ROWS), query_value(&mut admin, HITS)), (10, 20, 10));
+}
+
+#[test]
+fn hung_statements_do_not_lock_out_the_administrator() {
+    let extra_spec = "  parameters: {max_connections: 4}\n";
+    let (cluster, mut admin) = start(TestManifest { extra_spec, ..TestManifest::small() });
+    run(&mut admin, "CREATE USER web; GRANT ALL ON app.* TO web");
+    let web = || cluster.address("cluster").user(Some("web")).pass(Some(""));
+    let connect = |address: OptsBuilder| {
+        poll(DEFAULT_TIMEOUT, || Conn::new(address.clone()).ok()).expect("a connection becomes free")
+    };
+    simulate(&mut admin, "HANG BEFORE COMMIT ON orders TIMES 100");
+    for hits in 1..=6 {
+        let mut impatient = connect(web().read_timeout(Some(Duration::from_millis(200))));
+        assert_eq!(code(&impatient.query_drop("INSERT INTO orders VALUES ()")), 2013);
+        poll(DEFAULT_TIMEOUT, || (query_value(&mut admin, HITS) == hits).then_some(()))
+            .expect("the rule fires");
+    }
+    let _idle = [(); 3].map(|()| connect(web()));
+    assert_eq!(code(&Conn::new(web())), 1040);
+    let _reserved =
+        Conn::new(cluster.address("cluster")).expect("the last connection is the administrator's");
+    assert_eq!(code(&Conn::new(cluster.address("cluster"))), 1040);
+
+    assert_eq!(query_value(&mut admin, ROWS), 0);
+    cluster.playground(&["end-simulation"]);
+    assert_eq!(query_value(&mut admin, "SELECT COUNT(*) FROM information_schema.BOREALIS_FAULTS"), 0);
+    poll(DEFAULT_TIMEOUT, || (query_value(&mut admin, ROWS) == 6).then_some(()))
+        .expect("the statements continue without their clients");
+}
+
+#[test]
+fn concurrent_sessions_do_not_share_a_failover_or_a_crash() {
+    let (cluster, _) = start(TestManifest { instances: 2, ..TestManifest::single_master() });
+    for action in ["FAILOVER", "CRASH"] {
+        let old = cluster.writer();
+        simulate(&mut cluster.connect(&old), &format!("{action} BEFORE COMMIT ON orders TIMES 8"));
+        let clients = [(); 8].map(|()| cluster.connect(&old));
+        let ready = Barrier::new(clients.len());
+        std::thread::scope(|scope| {
+            for mut client in clients {
+                run(&mut client, "BEGIN; INSERT INTO orders VALUES ()");
+                let ready = &ready;
+                scope.spawn(move || {
+                    ready.wait();
+                    code(&client.query_drop("COMMIT"))
+                });
+            }
+        });
+        let hits = poll(DEFAULT_TIMEOUT, || {
+            Conn::new(cluster.address("cluster")).ok()?.query_first::<(String, u64), _>(END).ok()?
+        });
+        assert_eq!(hits.map(|(_, hits)| hits), Some(1), "{action}");
+        cluster.wait_until_ready();
+    }
 }

@@ -398,6 +398,10 @@ impl Handler for SqlHandler {
         self.multi_statements = allowed;
     }
 
+    fn is_connection_admin(&self) -> bool {
+        self.session.is_connection_admin().unwrap_or(false)
+    }
+
     fn may_kill(&self, id: u32) -> bool {
         self.session.may_kill(id.into())
     }

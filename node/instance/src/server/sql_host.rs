@@ -170,6 +170,11 @@ impl SessionHost for InstanceSqlHost {
             .zip(u32::try_from(connection).ok())
             .is_some_and(|(registry, id)| registry.has_client_left(id))
     }
+    fn release_connection(&self, connection: u64) {
+        if let (Some(registry), Ok(id)) = (self.registry.get(), u32::try_from(connection)) {
+            registry.release(id);
+        }
+    }
     fn on_global_variable_set(&self, variables: &GlobalVariables) {
         self.volume.set_simulated_delays(&SimulatedDelays::from_variables(variables));
     }

@@ -278,6 +278,9 @@ impl Session {
 }
 
 impl Handler for Session {
+    fn is_connection_admin(&self) -> bool {
+        self.info.user == "other"
+    }
     fn query(&mut self, sql: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
         let sql = String::from_utf8_lossy(sql).into_owned();
         if !self.multi {

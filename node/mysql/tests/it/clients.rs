@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use crate::backend::serve;
 use crate::raw::RawClient;
 
-fn options(server: &Server, user: &str, password: &str) -> OptsBuilder {
+pub(crate) fn options(server: &Server, user: &str, password: &str) -> OptsBuilder {
     OptsBuilder::new()
         .ip_or_hostname(Some("127.0.0.1"))
         .tcp_port(server.local_addr().port())

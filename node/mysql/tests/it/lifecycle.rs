@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 use node_mysql::{Server, ServerOptions};
 
 use crate::backend::{TestBackend, serve, serve_with};
+use crate::clients::options;
 use crate::raw::RawClient;
 
 /// Waits until `condition` holds for the server.
@@ -153,15 +154,40 @@ fn idle_connection_is_closed_after_the_timeout() {
 }
 
 #[test]
-fn connections_over_the_limit_plus_one_get_1040() {
+fn only_an_administrator_gets_one_connection_over_the_limit() {
     let backend = TestBackend { max_connections: 2, ..TestBackend::default() };
     let (server, _) = serve_with(ServerOptions::default(), backend);
     let address = server.local_addr();
-    let mut accepted = [(); 3].map(|()| RawClient::login(address));
+    let attempt = |user| {
+        let mut client = RawClient::connect(address);
+        client.send_login(user, "secret");
+        let (_, answer) = client.read().expect("an answer");
+        (client, answer)
+    };
+    let mut accepted = vec![RawClient::login(address), RawClient::login(address)];
+    // Neither a refused client nor one that never logs in keeps the administrator out.
+    let (silent, (refused, answer)) = (RawClient::connect(address), attempt("app"));
+    assert_eq!(answer, b"\xff\x10\x04#08004Too many connections");
+    let (administrator, answer) = attempt("other");
+    assert_eq!(answer[0], 0);
+    accepted.push(administrator);
     // The error is sent instead of the greeting.
     assert_eq!(RawClient::connect(address).greeting, b"\xff\x10\x04Too many connections");
     accepted.iter_mut().for_each(RawClient::ping);
-    drop(accepted);
+    assert_eq!((server.registry().rejected(), server.registry().peak_connections()), (2, 3));
+    drop((accepted, silent, refused));
     wait_for(&server, "room", |server| server.registry().is_empty());
     RawClient::login(address).ping();
+}
+
+#[test]
+fn reserved_connection_cannot_change_to_another_user() {
+    let backend = TestBackend { max_connections: 1, ..TestBackend::default() };
+    let (server, _) = serve_with(ServerOptions::default(), backend);
+    let [mut ordinary, mut reserved] = ["app", "other"]
+        .map(|user| mysql::Conn::new(options(&server, user, "secret")).expect("there is room"));
+    let to_app = || mysql::ChangeUserOpts::default().with_user(Some("app".to_owned()));
+    ordinary.change_user(to_app()).expect("the connection is within the limit");
+    let refused = reserved.change_user(to_app());
+    assert!(matches!(&refused, Err(mysql::Error::MySqlError(error)) if error.code == 1040), "{refused:?}");
 }

@@ -218,6 +218,7 @@ impl Supervisor {
             | ControlRequest::RemoveInstance(_)
             | ControlRequest::ApplySettings { .. }
             | ControlRequest::FailOver(_)
+            | ControlRequest::EndSimulation
             | ControlRequest::Restore { .. } => true,
             ControlRequest::Realism(words) => !words.is_empty(),
             _ => false,

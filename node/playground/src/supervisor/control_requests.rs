@@ -1,6 +1,7 @@
 //! Handles control requests from the CLI, the console and the RDS API.
 
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use crds::names::Component;
 use node_api::client::{ClientError, NodeClient};
@@ -15,6 +16,9 @@ use crate::fault_proxy::{PartitionError, ProxyNetwork};
 use crate::managed_process::{LifecycleState, RunningProcess, StopReason};
 use crate::process;
 use crate::status::{Credentials, ProcessState};
+
+/// How long an instance may take to commit the end of the fault rules.
+const END_SIMULATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Supervisor {
     pub(super) fn handle_request(&mut self, control_request: ControlRequest, reply_to: ControlReplyTarget) {
@@ -68,6 +72,7 @@ impl Supervisor {
                 }
             }
             ControlRequest::FailOver(to) => return self.fail_over(to, reply_to),
+            ControlRequest::EndSimulation => return self.end_simulation(reply_to),
             ControlRequest::Realism(words) => return self.set_realism(&words, reply_to),
             ControlRequest::Partition { name, other, kind, one_way } => self.change_partitions(|network| {
                 network.partition(&name, other.as_deref(), kind, one_way)?;
@@ -192,6 +197,33 @@ impl Supervisor {
             }
             _ => ControlResponse::Rejected(format!("cannot start {name}: see the playground's log")),
         }
+    }
+
+    /// Asks every instance, because the writer may be changing. A replica refuses, but ends its own disk faults.
+    fn end_simulation(&mut self, reply_to: ControlReplyTarget) {
+        let ready = self.instances().filter(|instance| instance.process_state() == ProcessState::Ready);
+        let instances: Vec<_> =
+            ready.map(|instance| (instance.name.clone(), instance.http_address())).collect();
+        let Credentials { user, password, .. } = &self.setup.credentials;
+        let login = basic_authorization(user.as_bytes(), password.as_bytes());
+        self.response_tasks.spawn(async move {
+            let (mut has_ended, mut problems) = (false, String::new());
+            for (name, address) in instances {
+                match NodeClient::new(address)
+                    .with_timeout(END_SIMULATION_TIMEOUT)
+                    .end_simulation(&login)
+                    .await
+                {
+                    Ok(()) => has_ended = true,
+                    Err(error) => problems += &format!("; {name}: {error}"),
+                }
+            }
+            let response = match has_ended {
+                true => ControlResponse::Success("all fault rules have ended".to_owned()),
+                false => ControlResponse::Rejected(format!("no writer could end the fault rules{problems}")),
+            };
+            reply_to.send(response).await;
+        });
     }
 
     /// Asks the writer to step down for a switchover, as the operator does.

@@ -114,6 +114,8 @@ pub trait SessionHost: Send + Sync + 'static {
     fn has_client_left(&self, _connection: u64) -> bool {
         false
     }
+    /// Stops counting a connection towards `max_connections`, because its client has left.
+    fn release_connection(&self, _connection: u64) {}
     /// Applies the global variables that configure the process, before SET GLOBAL returns.
     fn on_global_variable_set(&self, _variables: &GlobalVariables) {}
     /// Returns whether the cluster's parameters turn the binary log on, or `None` while this writer cannot be sure that

@@ -41,6 +41,8 @@ pub struct InstanceFaults {
     pub rules: Mutex<Option<(u64, Arc<FaultRuleSet>)>>,
     /// The number of simulated zero-downtime restarts.
     pub restarts: AtomicU64,
+    /// The writer term in which a FAILOVER or CRASH rule has fired.
+    pub ended_term: Mutex<Option<u64>>,
     pub user_errors: UserErrorStats,
 }
 

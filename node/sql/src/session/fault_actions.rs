@@ -53,16 +53,19 @@ impl Session {
         SqlError::interrupted()
     }
 
-    /// Waits until the rule ends, even if the client has left.
+    /// Waits until the rule ends, even if the client has left. Its connection is then free for another client.
     fn hang(&self, stored: &StoredRule) -> SqlResult<()> {
+        let (host, connection) = (&self.context.instance.host, self.cluster_wide_id().1);
         let mut is_abandoned = false;
         while !stored.has_expired()
             && self.fault_rule_store().read()?.rules.iter().any(|it| it.id == stored.id)
         {
             let is_killed = self.interrupt.kill.wait(HANG_POLL_INTERVAL);
-            if !is_abandoned
-                && (is_killed || self.context.instance.host.has_client_left(self.cluster_wide_id().1))
-            {
+            let has_left = host.has_client_left(connection);
+            if has_left {
+                host.release_connection(connection);
+            }
+            if !is_abandoned && (is_killed || has_left) {
                 is_abandoned = true;
                 self.trace(|| TraceEvent::HangAbandoned);
             }

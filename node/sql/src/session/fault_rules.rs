@@ -225,15 +225,7 @@ impl Session {
         committed: Option<&[TracedWrite]>,
     ) -> SqlResult<()> {
         for stored in matching.iter().filter(|stored| stored.rule.timing == timing) {
-            // A CALL can run for long after its session has read the rules.
-            let counted = self.fault_rule_store().read().and_then(|current| {
-                match current.rules.iter().any(|it| it.id == stored.id && it.is_active()) {
-                    false => Ok(false),
-                    true if self.store.is_writable() => self.fault_rule_store().count_match(stored.id),
-                    true => self.count_match_on_writer(stored.id),
-                }
-            });
-            match counted {
+            match self.count_match(stored) {
                 Ok(false) => {}
                 Ok(true) => {
                     self.trace(|| TraceEvent::Fault(committed.unwrap_or(&self.faults.writes).to_vec()));
@@ -246,6 +238,30 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// Counts a match of a rule, and returns whether the rule fires.
+    fn count_match(&self, stored: &StoredRule) -> SqlResult<bool> {
+        let count = || {
+            // A CALL can run for long after its session has read the rules.
+            match self.fault_rule_store().read()?.rules.iter().any(|it| it.id == stored.id && it.is_active())
+            {
+                false => Ok(false),
+                true if self.store.is_writable() => self.fault_rule_store().count_match(stored.id),
+                true => self.count_match_on_writer(stored.id),
+            }
+        };
+        let (instance, action) = (&self.context.instance, stored.rule.action);
+        if !matches!(action, FaultAction::Failover | FaultAction::Crash) {
+            return count();
+        }
+        // The other sessions keep running until the fault takes effect. Their hits would share that one fault.
+        let mut ended_term = instance.faults.ended_term.lock();
+        let term = instance.host.writer_term();
+        if *ended_term == Some(term) || action == FaultAction::Failover && !self.store.is_writable() {
+            return Ok(false);
+        }
+        count().inspect(|fires| *ended_term = fires.then_some(term))
     }
 
     pub(super) fn record_commit_for_user(&mut self) {

@@ -19,6 +19,12 @@ impl Session {
         self.schema_view().effective_privileges(&account, &roles)
     }
 
+    /// Returns whether the user has SUPER or CONNECTION_ADMIN.
+    pub fn is_connection_admin(&self) -> SqlResult<bool> {
+        let privileges = self.privileges()?.global();
+        Ok(privileges.contains(Privileges::SUPER) || privileges.contains(Privileges::CONNECTION_ADMIN))
+    }
+
     /// Returns the process list without statement texts, for `mysqladmin debug`.
     pub fn debug_process_list(&self) -> SqlResult<Vec<ProcessInfo>> {
         if !self.privileges()?.global().contains(Privileges::SUPER) {

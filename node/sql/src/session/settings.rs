@@ -1,7 +1,6 @@
 //! The SET statement: system variables, user variables, character sets and transaction characteristics. Also
 //! the settings that apply when a client connects.
 
-use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{IsolationLevel, SetItem, SetValue, VariableScope};
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -33,11 +32,7 @@ impl Session {
     pub fn run_init_connect(&mut self, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let statements = self.context.instance.variables.get("init_connect")?;
         let statements = statements.text();
-        if statements.trim().is_empty() {
-            return Ok(());
-        }
-        let privileges = self.privileges()?.global();
-        if privileges.contains(Privileges::SUPER) || privileges.contains(Privileges::CONNECTION_ADMIN) {
+        if statements.trim().is_empty() || self.is_connection_admin()? {
             return Ok(());
         }
         self.query(&statements, true, sink)
