@@ -505,6 +505,10 @@ impl StoreTxn for EngineTxn {
         self.engine.config.mode == ClusterMode::MultiMaster
     }
 
+    fn has_locks_on_all_writers(&self) -> bool {
+        self.options.cluster_row_locks || !self.has_other_writers()
+    }
+
     fn validates_gap_locks(&self) -> bool {
         self.has_cluster_gap_locks()
     }

@@ -271,6 +271,33 @@ fn check_failures(cluster: &PlaygroundFixture, [a, b, c]: &mut [Conn; 3]) {
     assert_eq!(query_value(b, "SELECT SUM(n) FROM t FOR UPDATE"), 3);
 }
 
+/// With locks on all writers, REPLACE fails as in MySQL if another transaction takes a key while it waits.
+#[test]
+fn replace_keeps_the_row_lock_setting_with_which_its_transaction_began() {
+    let cluster = PlaygroundFixture::up(&TestManifest { mode: "MultiMaster", ..TestManifest::small() }, &[]);
+    let [mut holder, mut waiter] = [(); 2].map(|()| cluster.connect_with_long_timeout(WRITERS[0]));
+    run(&mut holder, "CREATE TABLE replaced (id INT PRIMARY KEY, u INT UNIQUE, v INT)");
+    for (at_begin, later, expected) in [("CLUSTER", "INSTANCE", Some(1062)), ("INSTANCE", "CLUSTER", None)] {
+        run_all(&mut holder, "DELETE FROM replaced; INSERT INTO replaced VALUES (5, 1, 0)");
+        run(&mut holder, &format!("SET GLOBAL borealis_row_locks = {at_begin}"));
+        for session in [&mut holder, &mut waiter] {
+            run_all(session, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN; SELECT * FROM replaced");
+        }
+        run(&mut holder, "UPDATE replaced SET v = 1 WHERE id = 5");
+        let waits = "SELECT COUNT(*) FROM performance_schema.data_lock_waits";
+        let result = run_blocked(
+            (&mut waiter, "REPLACE INTO replaced VALUES (7, 1, 2)"),
+            (&mut holder, waits),
+            |holder| {
+                run(holder, &format!("SET GLOBAL borealis_row_locks = {later}"));
+                run_all(holder, "INSERT INTO replaced VALUES (7, 6, 3); COMMIT");
+            },
+        );
+        assert_eq!(result, expected, "the transaction began with {at_begin}");
+        run(&mut waiter, "ROLLBACK");
+    }
+}
+
 #[test]
 fn row_locks_make_sessions_on_other_writers_wait() {
     let extra_spec = "  parameters:\n    borealis_row_locks: CLUSTER\n";

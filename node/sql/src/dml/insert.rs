@@ -421,7 +421,7 @@ impl DmlExecutor<'_> {
                 return self.update_duplicate_row(insert, on_duplicate, &duplicate, &row, state);
             }
             // Another transaction has taken a key while the statement waited for the replaced row.
-            if is_in_place && self.has_locks_on_all_writers()? {
+            if is_in_place && with_txn(&self.engine.slot, |txn| Ok(txn.has_locks_on_all_writers()))? {
                 return Err(duplicate.error);
             }
             is_in_place = self.replaces_in_place(table, &duplicate)?;
@@ -446,11 +446,6 @@ impl DmlExecutor<'_> {
         Ok(duplicate.is_last_unique_index
             && table.triggers.iter().all(|trigger| trigger.event != TriggerEvent::Delete)
             && self.catalog.referencing_foreign_keys(table)?.is_empty())
-    }
-
-    fn has_locks_on_all_writers(&self) -> SqlResult<bool> {
-        Ok(self.engine.context.instance.variables.has_cluster_row_locks()
-            || !with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?)
     }
 
     /// Deletes a row that conflicts with the new row of REPLACE. Returns false if it is identical and can stay.

@@ -420,6 +420,10 @@ pub trait StoreTxn: Send {
     fn has_other_writers(&self) -> bool {
         false
     }
+    /// Returns whether the transaction's row locks block the transactions of every writer.
+    fn has_locks_on_all_writers(&self) -> bool {
+        true
+    }
     /// Returns whether the commit fails if another instance has written into a gap lock of this transaction.
     fn validates_gap_locks(&self) -> bool {
         false

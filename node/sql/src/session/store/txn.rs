@@ -78,6 +78,9 @@ impl StoreTxn for SessionTxn {
     fn has_other_writers(&self) -> bool {
         self.volume.has_other_writers()
     }
+    fn has_locks_on_all_writers(&self) -> bool {
+        self.volume.has_locks_on_all_writers()
+    }
     fn validates_gap_locks(&self) -> bool {
         self.volume.validates_gap_locks()
     }
