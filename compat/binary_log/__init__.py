@@ -7,7 +7,7 @@ from pathlib import Path
 
 from servers import Borealis, MySql, mysql_home
 
-from . import events
+from . import charsets, events
 from .proxy import Proxy
 from .readers import (
     GTID_OPTIONS,
@@ -36,6 +36,7 @@ def compare_events(cache: Path) -> int:
         expected, found = (events.logged(cache, server.login, directory) for server in (mysql, borealis))
         require_equal(dict(enumerate(found[0])), dict(enumerate(expected[0])), "the rows events")
         require_equal(dict(enumerate(found[1])), dict(enumerate(expected[1])), "the parsed events")
+        charsets.compare(home, mysql.login, borealis.login, directory)
         return len(found[0])
 
 

@@ -3,7 +3,7 @@
 import random
 import struct
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from servers import Login, mysql_home, run
@@ -53,12 +53,13 @@ def parse_rows(cache: Path, file: bytes) -> list[str]:
     return subprocess.check_output(["cargo", "run", "--quiet", *options], cwd=package, input=file).decode().splitlines()
 
 
-def logged(cache: Path, login: Login, directory: Path) -> tuple[list[tuple[int, bytes]], list[str]]:
-    """Returns the rows events without their table IDs, and what two parsers make of table maps and rows."""
-    home = mysql_home(cache)
+def capture(
+    home: Path, login: Login, directory: Path, script: Iterable[str]
+) -> tuple[Path, list[tuple[int, bytes]], list[str]]:
+    """Returns the log file after the script, its rows events without their table IDs, and its parsed table maps."""
     with connect(login, None) as session, session.cursor() as cursor:
         cursor.execute("SET GLOBAL binlog_row_metadata = FULL")
-        for sql in [*statements(), "SHOW MASTER STATUS"]:
+        for sql in [*script, "SHOW MASTER STATUS"]:
             cursor.execute(sql)
         name = cursor.fetchall()[0][0]
     run(*mysqlbinlog(home, login), name, cwd=directory)
@@ -67,6 +68,14 @@ def logged(cache: Path, login: Login, directory: Path) -> tuple[list[tuple[int, 
         kind, size = struct.unpack_from("<4xB4xI", data)
         events += [(kind, data[25 : size - 4])] if kind in ROWS else []
         data = data[size:]
-    text = run(home / "bin/mysqlbinlog", "--verify-binlog-checksum", "--print-table-metadata", directory / name)
-    maps = [line for line in text.splitlines() if line.startswith(("# Columns", "#   ", "# Primary"))]
-    return events, maps + parse_rows(cache, (directory / name).read_bytes())
+    options = ["--verify-binlog-checksum", "--print-table-metadata"]
+    # The members of an ENUM are printed in its own character set.
+    text = subprocess.check_output([home / "bin/mysqlbinlog", *options, directory / name]).decode("latin-1")
+    maps = [line for line in text.split("\n") if line.startswith(("# Columns", "#   ", "# Primary"))]
+    return directory / name, events, maps
+
+
+def logged(cache: Path, login: Login, directory: Path) -> tuple[list[tuple[int, bytes]], list[str]]:
+    """Returns the rows events without their table IDs, and what two parsers make of table maps and rows."""
+    file, events, maps = capture(mysql_home(cache), login, directory, statements())
+    return events, maps + parse_rows(cache, file.read_bytes())

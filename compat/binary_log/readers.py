@@ -66,6 +66,16 @@ def executed_gtids(login: Login) -> str:
     return str(query(login, "SELECT @@global.gtid_executed AS gtids")[0]["gtids"])
 
 
+def start_replica(replica: Login, source: Login) -> None:
+    query(
+        replica,
+        f"""CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {source.port},
+        SOURCE_USER = '{source.user}', SOURCE_PASSWORD = '{source.password}', SOURCE_SSL = 1,
+        SOURCE_AUTO_POSITION = 1, SOURCE_CONNECT_RETRY = 1""",
+    )
+    query(replica, "START REPLICA")
+
+
 def mysqlbinlog(home: Path, login: Login) -> list[str | Path]:
     account = [f"--user={login.user}", f"--password={login.password}"]
     return [home / "bin/mysqlbinlog", "--no-defaults", "-R", "--raw", "-h127.0.0.1", f"-P{login.port}", *account]
@@ -120,13 +130,7 @@ class Replica(Reader):
     def start(self) -> None:
         self.server = MySql(mysql_home(self.cache), self.directory / "mysql", GTID_OPTIONS)
         query(self.server.login, "RESET MASTER")
-        query(
-            self.server.login,
-            f"""CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {self.source.port},
-            SOURCE_USER = '{self.source.user}', SOURCE_PASSWORD = '{self.source.password}', SOURCE_SSL = 1,
-            SOURCE_AUTO_POSITION = 1, SOURCE_CONNECT_RETRY = 1""",
-        )
-        query(self.server.login, "START REPLICA")
+        start_replica(self.server.login, self.source)
 
     def require_running(self) -> None:
         [status] = query(self.server.login, "SHOW REPLICA STATUS")

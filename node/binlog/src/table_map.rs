@@ -128,8 +128,9 @@ impl TableMap<'_> {
 /// Returns the capacity in bytes of a type whose values are preceded by their length.
 fn max_bytes(ty: &ColumnType) -> Option<usize> {
     Some(match ty {
+        // Earlier releases accepted longer columns in some character sets. A table map has 16 bits for the capacity.
         ColumnType::Char { length, collation } | ColumnType::VarChar { length, collation } => {
-            (length * collation.max_char_bytes()) as usize
+            (length * collation.max_char_bytes()).min(u16::MAX.into()) as usize
         }
         ColumnType::Binary(length) | ColumnType::VarBinary(length) => *length as usize,
         ColumnType::Text { kind, .. } | ColumnType::Blob(kind) => kind.max_bytes(),
@@ -167,13 +168,13 @@ fn type_and_metadata(ty: &ColumnType, out: &mut Vec<u8>) -> u8 {
     code
 }
 
-/// Appends a row, given as its columns store it.
+/// Appends a row, given as its columns store it. Fails if a value exceeds its column's capacity.
 pub fn put_row_image<'a>(
     out: &mut Vec<u8>,
-    row: impl Iterator<Item = (&'a ColumnType, &'a Value)> + Clone,
+    row: impl Iterator<Item = (&'a Column<'a>, &'a Value)> + Clone,
 ) -> SqlResult<()> {
     out.extend(bitmap(row.clone().map(|(_, value)| value.is_null())));
-    for (ty, value) in row.filter(|(_, value)| !value.is_null()) {
+    for (Column { name, ty, .. }, value) in row.filter(|(_, value)| !value.is_null()) {
         if let (ColumnType::Int { kind, .. }, Value::Int(number)) = (ty, value) {
             out.put_int_le(*number, width(*kind));
             continue;
@@ -190,10 +191,63 @@ pub fn put_row_image<'a>(
             }
             _ => string_bytes(ty, value),
         };
+        if bytes.len() > capacity {
+            let text = format!(
+                "Data too long for column '{name}': the binary log allows {capacity} bytes, but the value has {}. \
+                 Change the column to a larger TEXT type",
+                bytes.len()
+            );
+            return Err(SqlError::new(1406, text));
+        }
         let padding =
             bytes.iter().rev().take_while(|byte| **byte == 0 && matches!(ty, ColumnType::Binary(_))).count();
         out.put_uint_le((bytes.len() - padding) as u64, length_bytes(capacity));
         out.extend(&bytes[..bytes.len() - padding]);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a column's metadata in a table map, and the image of a row with only that column.
+    fn encode(ty: &ColumnType, text: &str) -> (Vec<u8>, Result<Vec<u8>, u16>) {
+        let (mut metadata, mut image) = (Vec::new(), Vec::new());
+        type_and_metadata(ty, &mut metadata);
+        let column = Column { name: "v", ty, nullable: true, visible: true };
+        let result = put_row_image(&mut image, [(&column, &Value::from(text))].into_iter());
+        (metadata, result.map(|()| image).map_err(|error| error.code))
+    }
+
+    fn varchar(length: u32, charset: &str) -> ColumnType {
+        ColumnType::VarChar { length, collation: Collation::default_for_charset(charset).unwrap() }
+    }
+
+    #[test]
+    fn multibyte_columns_have_their_capacity_in_bytes() {
+        for (charsets, capacity) in [
+            (&["gbk", "gb2312", "big5", "sjis", "cp932", "euckr", "ucs2"][..], 400_u16),
+            (&["ujis", "eucjpms"], 600),
+            (&["gb18030", "utf16", "utf16le"], 800),
+        ] {
+            for charset in charsets {
+                let (metadata, image) = encode(&varchar(200, charset), &"日".repeat(150));
+                let image = image.unwrap();
+                assert_eq!(metadata, capacity.to_le_bytes(), "{charset}");
+                assert_eq!((&image[1..3], image.len()), (&300_u16.to_le_bytes()[..], 303), "{charset}");
+            }
+        }
+    }
+
+    /// Earlier releases have stored such columns and values.
+    #[test]
+    fn value_beyond_the_capacity_is_refused() {
+        let wide = varchar(40_000, "gbk");
+        assert_eq!(encode(&wide, "a"), (vec![0xff, 0xff], Ok(vec![0, 1, 0, b'a'])));
+        assert_eq!(encode(&wide, &"日".repeat(32_768)).1, Err(1406));
+        let tiny = ColumnType::Text { kind: LobKind::Tiny, collation: wide.collation().unwrap() };
+        assert_eq!(encode(&tiny, &"日".repeat(127)).1.unwrap()[1], 254);
+        assert_eq!(encode(&tiny, &"日".repeat(128)).1, Err(1406));
+    }
 }

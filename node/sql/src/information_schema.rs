@@ -25,7 +25,6 @@ use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::schema::fulltext::STOP_WORDS;
 use node_sql_catalog::status;
 use node_sql_geometry::SpatialReferenceSystem;
-use node_sql_types::charset::NON_UTF8_CHARSETS;
 use node_sql_types::collation::COLLATIONS;
 use node_sql_types::error::SqlResult;
 use node_sql_types::keywords::keywords;
@@ -443,21 +442,15 @@ fn collect_rows_per_table_with_stats(
 }
 
 fn character_sets() -> Vec<Vec<Value>> {
-    let described = |charset: &str| match charset {
-        "utf8mb4" => ("UTF-8 Unicode", 4),
-        "utf8mb3" => ("UTF-8 Unicode", 3),
-        "ascii" => ("US ASCII", 1),
-        "binary" => ("Binary pseudo charset", 1),
-        other => {
-            let found = NON_UTF8_CHARSETS.iter().find(|(name, ..)| *name == other);
-            found.map_or(("", 1), |(_, _, description, length)| (*description, *length))
-        }
-    };
     let defaults = COLLATIONS.iter().filter(|c| c.default);
     defaults
         .map(|c| {
-            let (description, length) = described(c.charset);
-            vec![text(c.charset), text(c.name), text(description), Value::Int(length)]
+            vec![
+                text(c.charset),
+                text(c.name),
+                text(c.charset_description),
+                Value::Int(c.max_char_bytes.into()),
+            ]
         })
         .collect()
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::iter::{repeat, repeat_n};
 
 use node_sql_geometry::{Geometry, geometry_kind};
-use node_sql_types::charset::{Charset, first_unrepresentable, replace_unrepresentable};
+use node_sql_types::charset::{Charset, count_fitting_chars, first_unrepresentable, replace_unrepresentable};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonParseError};
@@ -101,13 +101,10 @@ impl ColumnConverter<'_> {
             }
             ColumnType::Text { kind, collation } => {
                 let text = self.convert_to_column_charset(value, column)?;
-                if text.len() <= kind.max_bytes() {
+                if text.len().saturating_mul(collation.max_char_bytes() as usize) <= kind.max_bytes() {
                     return Ok(Value::Text(text));
                 }
-                let length = match collation.max_char_bytes() {
-                    1 => kind.max_bytes(),
-                    _ => text[..text.floor_char_boundary(kind.max_bytes())].chars().count(),
-                };
+                let length = count_fitting_chars(collation.info().charset, &text, kind.max_bytes());
                 self.truncate_to_char_length(text, length as u32, name)
             }
             ColumnType::Binary(length) => {

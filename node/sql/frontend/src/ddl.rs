@@ -44,7 +44,9 @@ use super::binder::Binder;
 use super::translate_row_expression;
 use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
 use crate::ddl::columns::{apply_column_names, check_column_name};
-use crate::ddl::table_validation::{check_auto_increment, check_table_definition, name_check_constraints};
+use crate::ddl::table_validation::{
+    check_auto_increment, check_row_size, check_table_definition, name_check_constraints,
+};
 use crate::dml::assignment::inserted_query_options;
 use crate::expression::functions::is_volatile;
 use crate::query::from::{has_outer_join, may_be_updatable, where_subquery_reads_own_table};
@@ -165,6 +167,7 @@ impl Binder<'_> {
                 return Err(SqlError::column_check_constraint_references_other_column(&check.name));
             }
         }
+        check_row_size(&table)?;
         check_table_definition(&table, self.ctx)?;
         check_key_lengths(&table, self.ctx.session.variables.is_strict())?;
         self.check_constraint_names_unique(&table, None)?;

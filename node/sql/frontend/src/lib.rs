@@ -38,7 +38,9 @@ use node_sql_types::types::{ColumnMeta, Value};
 
 pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
 pub use ddl::stored_programs::{compile_routine, compile_trigger};
-pub use ddl::table_validation::{check_auto_increment, check_table_definition, name_check_constraints};
+pub use ddl::table_validation::{
+    check_auto_increment, check_row_size, check_table_definition, name_check_constraints,
+};
 pub use ddl::view_dependencies::{ViewDependencies, view_dependencies};
 pub use ddl::views::current_view_columns;
 pub use expression::functions::builtin_functions;

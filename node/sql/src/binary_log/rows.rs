@@ -45,10 +45,11 @@ pub(crate) fn log_row(
     let checks_foreign_keys = session.variables.is_enabled("foreign_key_checks");
     let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
     drop(session);
+    let map = table_map(table);
     let mut images = Vec::with_capacity(512);
     for row in old.into_iter().chain(new) {
         let cells = table.columns.iter().zip(row).filter(|(column, _)| is_logged(column));
-        put_row_image(&mut images, cells.map(|(column, value)| (&column.ty, value)))?;
+        put_row_image(&mut images, map.columns.iter().zip(cells.map(|(_, value)| value)))?;
     }
     let kind = match (old, new) {
         (None, _) => EventType::WRITE_ROWS,
@@ -57,7 +58,6 @@ pub(crate) fn log_row(
         _ if old == new && images.ends_with(&images[..images.len() / 2]) => return Ok(()),
         _ => EventType::UPDATE_ROWS,
     };
-    let map = table_map(table);
     let (table_map, column_count) = (&map.encode(has_full_metadata), map.columns.len());
     let change =
         Change::Row(RowChange { table_map, column_count, kind, checks_foreign_keys, images: &images });

@@ -10,7 +10,7 @@ use node_sql_catalog::storage::catalog_rows::{database_key, table_key, table_ver
 use node_sql_catalog::storage::encoding::{ROW_INDEX, index_range};
 use node_sql_catalog::storage::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
-use node_sql_frontend::check_table_definition;
+use node_sql_frontend::{check_row_size, check_table_definition};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::ColumnType;
@@ -427,11 +427,14 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
         if draft != table {
-            // A table in which an earlier release has accepted longer keys can still be altered.
+            // A table in which an earlier release has accepted longer keys or rows can still be altered.
             if check_key_lengths(table, self.strict).is_ok() {
                 check_key_lengths(draft, self.strict)?;
             }
             self.update_own_constraints(table, &mut draft.clone())?;
+            if check_row_size(table).is_ok() {
+                check_row_size(draft)?;
+            }
             let context = &self.engine.context;
             with_translate_context(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;
         }

@@ -62,12 +62,13 @@ impl CharsetEncoding {
     }
 }
 
-/// The character sets that need conversion from UTF-8: MySQL name, encoding, description and maximum bytes
-/// per character.
+/// All character sets: MySQL name, encoding, description and maximum bytes per character.
 #[rustfmt::skip]
-pub const NON_UTF8_CHARSETS: &[(&str, CharsetEncoding, &str, i64)] = &[
+const CHARSETS: &[(&str, CharsetEncoding, &str, u8)] = &[
     ("armscii8", table(0xa0, "\u{a0}❁§։)(»«—.՝,-՟…՜՛՞ԱաԲբԳգԴդԵեԶզԷէԸըԹթԺժԻիԼլԽխԾծԿկՀհՁձՂղՃճՄմՅյՆնՇշՈոՉչՊպՋջՌռՍսՎվՏտՐրՑցՒւՓփՔքՕօՖֆ’'"), "ARMSCII-8 Armenian", 1),
+    ("ascii", CharsetEncoding::Utf8 { max_bytes: 1 }, "US ASCII", 1),
     ("big5", CharsetEncoding::Library(encoding_rs::BIG5), "Big5 Traditional Chinese", 2),
+    ("binary", CharsetEncoding::Utf8 { max_bytes: 4 }, "Binary pseudo charset", 1),
     ("cp1250", CharsetEncoding::Library(encoding_rs::WINDOWS_1250), "Windows Central European", 1),
     ("cp1251", CharsetEncoding::Library(encoding_rs::WINDOWS_1251), "Windows Cyrillic", 1),
     ("cp1256", CharsetEncoding::Library(encoding_rs::WINDOWS_1256), "Windows Arabic", 1),
@@ -103,7 +104,14 @@ pub const NON_UTF8_CHARSETS: &[(&str, CharsetEncoding, &str, i64)] = &[
     ("utf16", CharsetEncoding::Utf16 { little_endian: false, surrogates: true }, "UTF-16 Unicode", 4),
     ("utf16le", CharsetEncoding::Utf16 { little_endian: true, surrogates: true }, "UTF-16LE Unicode", 4),
     ("utf32", CharsetEncoding::Utf32, "UTF-32 Unicode", 4),
+    ("utf8mb3", CharsetEncoding::Utf8 { max_bytes: 3 }, "UTF-8 Unicode", 3),
+    ("utf8mb4", CharsetEncoding::Utf8 { max_bytes: 4 }, "UTF-8 Unicode", 4),
 ];
+
+/// Returns a character set's description, and its maximum bytes per character.
+pub(crate) fn describe_charset(name: &str) -> Option<(&'static str, u8)> {
+    CHARSETS.iter().find(|(known, ..)| *known == name).map(|(.., description, width)| (*description, *width))
+}
 
 /// A character set whose encoding differs from UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,15 +120,12 @@ pub struct Charset(CharsetEncoding);
 impl Charset {
     /// Looks up a character set by its MySQL name. Returns `None` if it needs no conversion.
     pub fn by_name(name: &str) -> Option<Charset> {
-        NON_UTF8_CHARSETS.iter().find(|(known, ..)| *known == name).map(|(_, form, ..)| Charset(*form))
+        Self::for_results(name).filter(|charset| !matches!(charset.0, CharsetEncoding::Utf8 { .. }))
     }
     /// Like [`Charset::by_name`], but also for the subsets of UTF-8, which cannot represent every result.
     pub fn for_results(name: &str) -> Option<Charset> {
-        match name {
-            "ascii" => Some(Charset(CharsetEncoding::Utf8 { max_bytes: 1 })),
-            "utf8mb3" => Some(Charset(CharsetEncoding::Utf8 { max_bytes: 3 })),
-            _ => Self::by_name(name),
-        }
+        let (_, encoding, ..) = CHARSETS.iter().find(|(known, ..)| *known == name)?;
+        (*encoding != CharsetEncoding::Utf8 { max_bytes: 4 }).then_some(Charset(*encoding))
     }
 
     /// Decodes bytes to a UTF-8 string.
@@ -206,19 +211,30 @@ pub fn is_valid_client_charset(charset: &str) -> bool {
 
 /// Returns the byte offset of the first character that a character set cannot represent.
 pub fn first_unrepresentable(charset: &str, text: &str) -> Option<usize> {
-    let other = Charset::by_name(charset);
-    if text.is_ascii() && other.is_none_or(|other| other.0.is_ascii_compatible()) {
-        return None;
+    let charset = Charset::for_results(charset)?;
+    match charset.0 {
+        encoding if encoding.is_ascii_compatible() && text.is_ascii() => None,
+        CharsetEncoding::Utf8 { max_bytes } => {
+            text.char_indices().find(|(_, c)| c.len_utf8() > max_bytes).map(|(at, _)| at)
+        }
+        _ => charset.encode_until_unmappable(text, &mut Vec::new()),
     }
-    if let Some(other) = other {
-        return other.encode_until_unmappable(text, &mut Vec::new());
-    }
-    let longest = match charset {
-        "ascii" => 1,
-        "utf8mb3" => 3,
-        _ => 4,
+}
+
+/// Returns how many leading characters of a string fit into `max_bytes` when they are encoded in a character set.
+pub fn count_fitting_chars(charset: &str, text: &str, max_bytes: usize) -> usize {
+    let Some(charset) = Charset::by_name(charset) else {
+        return text[..text.floor_char_boundary(max_bytes)].chars().count();
     };
-    text.char_indices().find(|(_, c)| c.len_utf8() > longest).map(|(at, _)| at)
+    if charset.encode(text).len() <= max_bytes {
+        return text.chars().count();
+    }
+    let mut bytes = 0;
+    let fits = |c: &char| {
+        bytes += charset.encode(c.encode_utf8(&mut [0; 4])).len();
+        bytes <= max_bytes
+    };
+    text.chars().take_while(fits).count()
 }
 
 /// Replaces each character that a character set cannot represent with `?`.
@@ -234,6 +250,17 @@ pub fn replace_unrepresentable<'t>(charset: &str, text: &'t str) -> Cow<'t, str>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_character_is_wider_than_its_character_set_says() {
+        // Every 31st code point, so that all blocks are sampled.
+        for c in ('\0'..='\u{2ffff}').step_by(31) {
+            for (name, encoding, _, width) in CHARSETS.iter().filter(|(name, ..)| *name != "binary") {
+                let bytes = Charset(*encoding).encode(&c.to_string()).len();
+                assert!(bytes <= usize::from(*width), "{c:?} has {bytes} bytes in {name}");
+            }
+        }
+    }
 
     #[test]
     fn strings_round_trip_through_charsets() {

@@ -18,6 +18,7 @@ use self::approximate::{
 };
 use self::tailoring::{FIRST_LATIN1_LANGUAGE, LANGUAGES, SQLITE_COLLATION_NAMES};
 pub use self::unicode::UnicodeCollation;
+use crate::charset::describe_charset;
 use crate::error::{SqlError, SqlResult};
 
 /// The rule by which a collation compares strings. Only `Unicode` and the binary rules have MySQL's exact weights.
@@ -75,6 +76,8 @@ pub struct CollationInfo {
     pub id: u16,
     pub name: &'static str,
     pub charset: &'static str,
+    pub charset_description: &'static str,
+    pub max_char_bytes: u8,
     /// Whether this is its character set's default collation.
     pub default: bool,
     /// The rule that applies if the collation has no Unicode weights. See [`Collation::rule`].
@@ -101,10 +104,14 @@ fn parse_collation_line(line: &'static str) -> Option<CollationInfo> {
     let comparison = comparison_by_sqlite_name(words.next()?)?;
     let sort_length = words.next()?.parse().ok()?;
     let rest: Vec<&str> = words.collect();
+    let charset = name.split('_').next()?;
+    let (charset_description, max_char_bytes) = describe_charset(charset)?;
     Some(CollationInfo {
         id,
         name,
-        charset: name.split('_').next()?,
+        charset,
+        charset_description,
+        max_char_bytes,
         default: rest.contains(&"default"),
         comparison,
         sort_length,
@@ -234,12 +241,7 @@ impl Collation {
         }
     }
     pub fn max_char_bytes(self) -> u32 {
-        match self.info().charset {
-            "utf8mb4" | "utf16" | "utf16le" | "utf32" => 4,
-            "utf8mb3" => 3,
-            "ucs2" => 2,
-            _ => 1,
-        }
+        self.info.max_char_bytes.into()
     }
     pub fn compare(self, a: &str, b: &str) -> Ordering {
         compare(self.rule(), a.as_bytes(), b.as_bytes())

@@ -74,7 +74,7 @@ pub fn check_table_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> S
     if table.columns.iter().all(|column| column.invisible) {
         return Err(SqlError::table_must_have_a_visible_column());
     }
-    check_size_limits(table)?;
+    check_comment_lengths(table)?;
     let table = Arc::new(table.clone());
     for (position, column) in
         table.columns.iter().enumerate().filter(|(_, column)| column.functional_index_expression().is_none())
@@ -137,14 +137,18 @@ fn reject_tables_and_stored_calls(
     }
 }
 
-/// Rejects comments and rows that exceed MySQL's size limits.
-fn check_size_limits(table: &TableDef) -> SqlResult<()> {
+fn check_comment_lengths(table: &TableDef) -> SqlResult<()> {
     if table.comment.chars().count() > TABLE_COMMENT_MAX {
         return Err(SqlError::too_long_table_comment(&table.name, TABLE_COMMENT_MAX));
     }
     if let Some(column) = table.columns.iter().find(|c| c.comment.chars().count() > COLUMN_COMMENT_MAX) {
         return Err(SqlError::too_long_field_comment(&column.name, COLUMN_COMMENT_MAX));
     }
+    Ok(())
+}
+
+/// Rejects a table whose rows can exceed MySQL's size limit.
+pub fn check_row_size(table: &TableDef) -> SqlResult<()> {
     let bytes = |ty: &ColumnType| match ty {
         // A short VARCHAR has a one-byte length prefix.
         ColumnType::VarChar { .. } | ColumnType::VarBinary(_) => {

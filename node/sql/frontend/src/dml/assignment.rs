@@ -75,7 +75,7 @@ impl Binder<'_> {
     /// Returns whether a value for a string column may have four-byte characters although the client has declared
     /// `utf8mb3`.
     pub(super) fn may_exceed_client_charset(&self, value: &ExprKind, ty: &ColumnType) -> bool {
-        self.input.collation.max_char_bytes() == 3
+        self.input.collation.info().charset == "utf8mb3"
             && self.is_client_text()
             && type_class(ty) == TypeClass::Text
             && *ty != ColumnType::Json

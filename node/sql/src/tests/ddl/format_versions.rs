@@ -34,6 +34,21 @@ fn client_on_fresh_instance(server: &TestServer) -> TestClient {
     )
 }
 
+/// Release 0.2.0 counted one byte for each character of `gbk`.
+#[test]
+fn table_beyond_the_limits_of_its_character_set_stays_usable() {
+    let server = TestServer::new();
+    server.client().run("CREATE TABLE t (k VARCHAR(3000) PRIMARY KEY, v VARCHAR(40000)) COLLATE latin1_bin");
+    let (key, row) = (table_key("test", "t"), row_of(&server, &table_key("test", "t")));
+    let start = row.iter().skip(8).position(|byte| *byte == b'{').unwrap() + 8;
+    let definition = std::str::from_utf8(&row[start..]).unwrap().replace("latin1_bin", "gbk_bin");
+    store(&server, &key, [&row[..start], definition.as_bytes()].concat().into());
+    let mut client = client_on_fresh_instance(&server);
+    client.run("USE test; INSERT INTO t VALUES (REPEAT('中', 3000), REPEAT('中', 40000))");
+    client.run("ALTER TABLE t ADD n INT; ALTER TABLE t FORCE");
+    assert_eq!(client.rows("SELECT LENGTH(k), LENGTH(v) FROM t"), "6000,80000");
+}
+
 #[test]
 fn newer_format_is_refused_with_its_version() {
     let server = TestServer::new();
