@@ -148,7 +148,7 @@ pub fn member_bytes(
     if locked.len() > MEMBER_KEYS_MAX
         || has_seal()
         || changes.keys().any(|key| key.starts_with(&CATALOG_PREFIX))
-        || !changes.iter().any(|(key, value)| value.is_some() || locked[key].live)
+        || !changes.iter().any(|(key, value)| locked[key].is_written_by(value.as_ref()))
     {
         return None;
     }

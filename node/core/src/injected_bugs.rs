@@ -101,6 +101,8 @@ pub enum InjectedBug {
     LogSkipsSlowCommit,
     /// A step of the binary log commits although another one has committed since its snapshot.
     LogHeadNotCompared,
+    /// A key that a logged transaction inserts and deletes again takes no part in conflict detection.
+    LogIgnoresTransientKeys,
 }
 
 thread_local! {

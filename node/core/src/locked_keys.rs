@@ -26,11 +26,18 @@ pub struct LockedKey {
     /// Whether the row was locked by FOR UPDATE or matched by an UPDATE. If the transaction writes any row,
     /// it also rewrites this one.
     pub for_update: bool,
+    /// Whether a deletion of the key is written even if no committed row exists, so that it conflicts with
+    /// concurrent writes of the key.
+    pub needs_tombstone: bool,
 }
 
 impl LockedKey {
     pub fn height(&self) -> Height {
         self.base.map_or(Height(0), |base| base.height)
+    }
+    /// Returns whether a commit that leaves the key with this value must write the key.
+    pub(crate) fn is_written_by(&self, value: Option<&Bytes>) -> bool {
+        value.is_some() || self.live || self.needs_tombstone
     }
     /// Returns whether the existing lock is at least as strong as `mode`.
     pub fn covers(&self, mode: LockMode) -> bool {
@@ -50,7 +57,7 @@ pub fn record_lock(
 ) -> bool {
     let base = version.map(|version| version.ver);
     let live = version.is_some_and(|version| version.value.is_some());
-    let new = LockedKey { mode, base, live, check, sealed: false, for_update: false };
+    let new = LockedKey { mode, base, live, check, sealed: false, for_update: false, needs_tombstone: false };
     let locked = locked.entry(key.clone()).or_insert(new);
     if !locked.covers(mode) {
         locked.mode = mode;
@@ -71,9 +78,9 @@ pub fn build_write_set(
 ) -> (Vec<Write>, Vec<ReadCheck>) {
     let (mut writes, mut checks) = (Vec::new(), Vec::new());
     for (key, value) in changes {
-        let LockedKey { base, live, sealed, .. } = locked[&key];
-        // Deleting an absent row is not a write. The key keeps its read check, if it had one.
-        if value.is_some() || live {
+        let held @ LockedKey { base, sealed, .. } = locked[&key];
+        // A key that is not written keeps its read check, if it had one.
+        if held.is_written_by(value.as_ref()) {
             locked.remove(&key);
             if sealed && mode == ClusterMode::MultiMaster {
                 checks.push(ReadCheck { key: key.clone(), base });

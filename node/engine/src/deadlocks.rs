@@ -6,6 +6,7 @@
 use node_core::ids::Key;
 use node_core::locks::LockMode;
 use node_core::locks::messages::LockTarget;
+use node_sql_catalog::binary_log::is_log_key;
 use node_sql_catalog::storage::encoding::{index_of_key, is_row_key};
 use node_sql_catalog::storage::row_store::{RowLock, StoreError};
 
@@ -40,7 +41,7 @@ impl LockGroups {
     }
 
     pub(super) fn add_request(&mut self, key: &Key, mode: LockMode) {
-        if let Some((table, _)) = index_of_key(key) {
+        if let Some((table, _)) = index_of_key(key).filter(|_| !is_log_key(key)) {
             self.add_intention(table, mode != LockMode::Shared);
         }
     }

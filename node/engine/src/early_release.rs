@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use node_core::ids::Key;
+use node_sql_catalog::binary_log::is_log_key;
 use node_sql_catalog::storage::row_store::{GapLockKind, StoreTxn};
 
 use super::is_catalog_key;
@@ -70,7 +71,7 @@ impl EngineTxn {
 
     /// Unlocks the inserts among the undone writes. As in InnoDB, each leaves a gap lock at REPEATABLE READ.
     pub(super) fn release_undone_inserts(&mut self, undone: &[Key]) {
-        for key in undone.iter().filter(|key| !is_catalog_key(key)) {
+        for key in undone.iter().filter(|key| !is_catalog_key(key) && !is_log_key(key)) {
             let Some(held) = self.locked.get(key).filter(|held| !held.live) else { continue };
             // If the commit must verify that the key is absent, the key stays locked or gets a verified gap lock.
             let may_continue = match self.validates_all_reads() {

@@ -310,6 +310,9 @@ impl Engine {
             new.iter().for_each(|txn| groups.on_commit(txn, self.other_writer(txn.id), now));
         });
         let _lock_rows = self.lock_rows.begin_publishing(new.iter().map(|txn| -> &Txn { txn }));
+        // The guard is kept until the commits are visible, so that a rank includes both or neither.
+        let mut outbox = self.outbox.lock();
+        outbox.on_commits(&new);
         let mut writes = new.iter().flat_map(|txn| &txn.writes);
         let mut ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
         if !writes.any(|write| is_catalog_key(&write.key)) && !ranges.any(|of| is_catalog_key(&of.first)) {

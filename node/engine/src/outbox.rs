@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 
 use node_binlog::{Change, Origin};
+use node_core::ids::VersionVector;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::locked_keys::record_lock;
 use node_core::locks::LockMode;
+use node_core::quorum::ClusterMode;
+use node_core::txn::SharedTxn;
 use node_locks::runtime;
 use node_sql_catalog::binary_log::outbox::{self, JOURNAL_BYTES_MAX, Stamp};
 use node_sql_catalog::storage::row_store::StoreError;
 
+use super::is_catalog_key;
 use super::txn::EngineTxn;
 
 /// Numbers the outbox entries of this process.
@@ -19,6 +23,15 @@ pub(super) struct OutboxCounter {
     next: u64,
     /// The first counter of each commit that has not returned.
     in_flight: BTreeSet<u64>,
+    /// The dependencies of all applied commits. They can be ahead of the applied position, because an instance
+    /// that is catching up learns of aborted transactions and new epochs late.
+    dependencies: VersionVector,
+}
+
+impl OutboxCounter {
+    pub(super) fn on_commits(&mut self, commits: &[&SharedTxn]) {
+        commits.iter().for_each(|txn| self.dependencies.join(&txn.deps));
+    }
 }
 
 impl EngineTxn {
@@ -38,6 +51,7 @@ impl EngineTxn {
         if self.journal.is_empty() {
             return commit(self);
         }
+        self.keep_tombstones();
         let transactions: Vec<_> = std::mem::take(&mut self.journal).finish().collect();
         // This waits until the instance has applied everything that the transaction has read.
         self.compute_dependencies()?;
@@ -55,6 +69,24 @@ impl EngineTxn {
         result
     }
 
+    /// Makes the commit write the keys that are absent before and after it, but that a replica uses in between:
+    /// those that the transaction has inserted and deleted again, and the sealed ones. The log orders two
+    /// transactions only if one has seen the other, which a write of the same key forces. With a single writer, the
+    /// locks do that.
+    fn keep_tombstones(&mut self) {
+        if self.engine.config.mode == ClusterMode::SingleMaster
+            || is_injected(InjectedBug::LogIgnoresTransientKeys)
+        {
+            return;
+        }
+        for key in self.write_set.overwritten_keys().filter(|key| !is_catalog_key(key)) {
+            self.locked.get_mut(key).expect("a written key is locked").needs_tombstone = true;
+        }
+        for (_, held) in self.locked.iter_mut().filter(|(key, held)| held.sealed && !is_catalog_key(key)) {
+            held.needs_tombstone = true;
+        }
+    }
+
     /// Returns the first stamp, and the lowest counter that is in flight.
     fn reserve_stamps(&self, count: u64) -> (Stamp, u64) {
         let mut state = self.engine.outbox.lock();
@@ -63,9 +95,10 @@ impl EngineTxn {
         state.next += count;
         state.in_flight.insert(counter);
         // The rank is read under the mutex, so that it never falls as the counter rises.
+        state.dependencies.join(&self.engine.snapshots.latest_vector());
         let rank = match is_injected(InjectedBug::LogIgnoresDependencies) {
             true => (0, 0),
-            false => outbox::rank(&self.engine.snapshots.latest_vector()),
+            false => outbox::rank(&state.dependencies),
         };
         let floor = state.in_flight.first().filter(|_| !is_injected(InjectedBug::LogSkipsSlowCommit));
         (Stamp { rank, process, counter }, floor.copied().unwrap_or(counter))

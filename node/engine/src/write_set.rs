@@ -64,6 +64,10 @@ impl WriteSet {
     pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
+    /// Returns the keys whose uncommitted value a later write has replaced or deleted, possibly several times each.
+    pub(super) fn overwritten_keys(&self) -> impl Iterator<Item = &Key> {
+        self.undo.iter().filter(|(_, before)| matches!(before, Some(Some(_)))).map(|(key, _)| key)
+    }
     /// Returns the current position in the undo log.
     pub(super) fn savepoint(&self) -> Savepoint {
         Savepoint(self.undo.len())

@@ -44,7 +44,7 @@ const EVENTS_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 4];
 const DELETED: u8 = 0;
 const WRITTEN: u8 = 1;
 /// Marks a key that the prepared transaction only locked and that must stay unchanged, such as a table
-/// definition.
+/// definition or the parent row of a foreign key.
 const LOCKED: u8 = 2;
 /// Marks a row that holds an AUTO_INCREMENT counter's id and value, so that the next writer does not reuse
 /// values that the prepared transaction allocated.
@@ -244,8 +244,10 @@ impl EngineTxn {
             };
             put_change(key, change)?;
         }
-        for key in self.locked.keys().filter(|key| is_catalog_key(key) && self.write_set.get(key).is_none()) {
-            put_change(key, Bytes::from_static(&[LOCKED]))?;
+        for (key, held) in &self.locked {
+            if (held.check || is_catalog_key(key)) && self.write_set.get(key).is_none() {
+                put_change(key, Bytes::from_static(&[LOCKED]))?;
+            }
         }
         let mut tables: Vec<[u8; 4]> =
             self.write_set.range(&[], None).filter_map(|(key, _)| key.first_chunk().copied()).collect();

@@ -13,7 +13,7 @@ use node_core::ids::{Key, TxnOutcome, VersionVector};
 use node_core::purge::PurgeStage;
 use node_core::wire::RowVersion;
 
-use crate::instance::decode_all_lists;
+use crate::instance::{ReplicaRows, decode_all_lists};
 use crate::oracle::Oracle;
 use crate::rows::SimRowStore;
 use crate::storage::SimStorageNode;
@@ -106,6 +106,7 @@ impl Oracle {
             self.decisions.insert(version.ver.txn, TxnOutcome::Commit);
             self.add_initial_row(key, version);
         }
+        self.initial_replica = ReplicaRows::of_volume(&checkpoint.rows, &self.workload);
         let lists = decode_all_lists(&checkpoint.rows).into_iter();
         let appends = lists.flat_map(|(list, elements)| {
             elements.into_iter().map(move |element| ListAction::Append { list, element })

@@ -8,6 +8,7 @@ mod binary_log;
 mod counters;
 mod direct_links;
 mod lock_links;
+mod replica;
 mod schema_changes;
 mod schema_clients;
 mod schema_tables;
@@ -15,6 +16,7 @@ mod session;
 mod sql_host;
 mod statements;
 mod threads;
+mod unique_rows;
 mod volume;
 mod workload;
 
@@ -51,6 +53,7 @@ use volume::{SimReplyHandles, SimVolume};
 
 pub(crate) use binary_log::ReceivedEvents;
 pub(crate) use counters::{Protection, check_counters};
+pub(crate) use replica::ReplicaRows;
 pub(crate) use schema_tables::check_final_tables;
 pub(crate) use workload::{Workload, decode_all_lists, parent_key};
 

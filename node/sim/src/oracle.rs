@@ -8,6 +8,7 @@
 //! | the applied transactions are causally closed | [`Oracle::check_applied_txns`] |
 //! | a snapshot is the same wherever it is read | [`Oracle::check_value`], [`Oracle::check_block`] |
 //! | a write has seen the version that it follows, purged or not | [`Oracle::check_base_versions`] |
+//! | a replica can apply the binary log, and ends with the same rows | [`Oracle::check_binary_log`] |
 //! | no lock outlives its transaction | `SimInstance::end_transaction` |
 //! | no transaction commits after an unseen write into its read ranges | [`Oracle::check_read_ranges`] |
 
@@ -32,7 +33,7 @@ use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{ChangeFeedItem, InstanceMessage, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
-use crate::instance::{Protection, ReceivedEvents, Workload, parent_key};
+use crate::instance::{Protection, ReceivedEvents, ReplicaRows, Workload, parent_key};
 
 /// Statistics of one simulation run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,6 +108,8 @@ pub(crate) struct Oracle {
     proposed_after_phantom: BTreeSet<TxnId>,
     pub(crate) elements: u32,
     pub(crate) log_events: ReceivedEvents,
+    /// The rows that precede the binary log.
+    pub(crate) initial_replica: ReplicaRows,
     /// When each instance last incremented each counter.
     pub(crate) last_increments: BTreeMap<(usize, Protection), u64>,
     /// The latest acknowledged commit of each writer slot.
@@ -139,6 +142,7 @@ impl Oracle {
             proposed_after_phantom: BTreeSet::new(),
             elements: 0,
             log_events: ReceivedEvents::default(),
+            initial_replica: ReplicaRows::default(),
             last_increments: BTreeMap::new(),
             acknowledged: VersionVector::new(),
             last_checkpoint: None,
@@ -413,6 +417,16 @@ impl Oracle {
     pub(crate) fn committed(&self) -> impl Iterator<Item = &SharedTxn> + Clone {
         let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == TxnOutcome::Commit);
         committed.filter_map(|(txn, _)| self.bodies.get(txn))
+    }
+    /// Asserts that a replica can apply the binary log, and that it ends with the volume's rows.
+    pub(crate) fn check_binary_log(&self, rows: &BTreeMap<Key, RowVersion>) {
+        let mut replica = self.initial_replica.clone();
+        self.log_events.replay(&mut replica);
+        assert_eq!(
+            replica,
+            ReplicaRows::of_volume(rows, &self.workload),
+            "the binary log leads to other rows"
+        );
     }
     /// Asserts that no row was deleted while a transaction that the deletion had not seen referenced it.
     pub(crate) fn check_no_orphan_rows(&self, rows: &BTreeMap<Key, RowVersion>) {

@@ -229,8 +229,6 @@ impl Simulation {
 
     /// Like [`Simulation::new`], but the disks start with the rows of a checkpoint from another simulation.
     pub fn from_checkpoint(seed: u64, setup: SimConfig, checkpoint: VolumeCheckpoint) -> Simulation {
-        // The check of the binary log replays it on an empty volume.
-        let setup = SimConfig { binary_log: false, ..setup };
         Simulation::build(seed, setup, WIRE_VERSION, Some(Rc::new(checkpoint)))
     }
 
@@ -247,6 +245,8 @@ impl Simulation {
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
         workload.range_reads = setup.range_reads;
+        workload.unique_rows = setup.binary_log;
+        // A restored volume starts a new log, which a replica applies to the checkpoint's rows.
         workload.binary_log = setup.binary_log && !setup.checkpoints && !setup.archive;
         // A restored cluster would reuse the incarnation numbers in the lock rows.
         workload.counters = setup.counters && !setup.checkpoints && !setup.archive;

@@ -209,8 +209,8 @@ impl TableScan {
     /// Returns a cell of the current row. The column after the last one is the row key.
     pub(crate) fn cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
         let module = &self.module;
-        if module.computed.is_some() {
-            let cell = self.computed.row(self.at).and_then(|row| row.get(column));
+        if let Some(provider) = &module.computed {
+            let cell = self.computed.cell(self.at, column, &provider.context);
             return Ok(cell.map_or(Cell::Null, Cell::from));
         }
         if self.uses_hash_table {

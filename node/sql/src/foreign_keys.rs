@@ -4,9 +4,13 @@
 //! lock, so on one instance these operations are serialized. Locks do not reach other instances. There, the
 //! child's transaction requires the parent row to still exist at commit (a read check), and the parent's
 //! transaction marks its write as conflicting with such checks (a seal), so one of the two commits fails.
+//!
+//! A replica repeats the checks and actions in the binary log's order. Where no single parent row orders a new child
+//! and the removal of its key, both transactions therefore use a [`reference_key`] in the same way.
 
 use std::sync::Arc;
 
+use node_sql_catalog::binary_log::reference_key;
 use node_sql_catalog::catalog::{
     Catalog, ForeignKey, IndexDef, ReferencingForeignKey, TableDef, TableState, column_ordinals,
 };
@@ -103,6 +107,19 @@ pub(crate) fn has_parent(
     if locks { txn.lock_parent(&row_key) } else { Ok(txn.get(&row_key, mode)?.is_some()) }
 }
 
+/// Orders a new child row in the binary log with every transaction that searches for the children with its values.
+fn lock_reference(
+    txn: &mut dyn StoreTxn,
+    table: &TableDef,
+    columns: &[usize],
+    values: &[Value],
+) -> Result<(), StoreError> {
+    match find_supporting_index(table, columns).filter(|_| table.is_logged) {
+        Some(index) => txn.add_read_check(&reference_key(&index_key_prefix(table, index, values))),
+        None => Ok(()),
+    }
+}
+
 /// Locks the first index entry in `rest`, which is the unprocessed part of `children`, and returns its row key.
 /// It waits for a transaction that is deleting the child or moving it to another parent.
 fn lock_next_child(
@@ -141,7 +158,7 @@ impl DmlExecutor<'_> {
         old: Option<&[Value]>,
         new: &[Value],
     ) -> SqlResult<()> {
-        if !self.foreign_key_checks {
+        if !self.foreign_key_checks && !table.is_logged {
             return Ok(());
         }
         // A new primary key gives the row new entries in all indexes, so every foreign key is checked again.
@@ -153,6 +170,10 @@ impl DmlExecutor<'_> {
                 columns.iter().chain(primary_key).all(|column| old[*column] == new[*column])
             });
             if same || values.iter().any(Value::is_null) {
+                continue;
+            }
+            if !self.foreign_key_checks {
+                with_txn(&self.engine.slot, |txn| lock_reference(txn, table, &columns, &values))?;
                 continue;
             }
             let missing = || missing_parent_error(table, key);
@@ -172,6 +193,10 @@ impl DmlExecutor<'_> {
             if !found {
                 return Err(missing());
             }
+            // The removal of any other parent with these values affects the child too.
+            if !index.unique || index.columns.len() > columns.len() {
+                with_txn(&self.engine.slot, |txn| lock_reference(txn, table, &columns, &values))?;
+            }
         }
         Ok(())
     }
@@ -185,7 +210,7 @@ impl DmlExecutor<'_> {
         new: Option<&[Value]>,
         ancestors: &[Option<u32>],
     ) -> SqlResult<()> {
-        if !self.foreign_key_checks {
+        if !self.foreign_key_checks && !table.is_logged {
             return Ok(());
         }
         for child in self.catalog.referencing_foreign_keys(table)?.iter() {
@@ -194,9 +219,13 @@ impl DmlExecutor<'_> {
             let before: Vec<Value> = parents.iter().map(|column| old[*column].clone()).collect();
             let after: Option<Vec<Value>> = new.map(|new| parents.iter().map(|c| new[*c].clone()).collect());
             if after.as_ref() == Some(&before) {
+                let primary_key = table.primary().map_or(&[][..], |primary| &primary.columns);
+                let moves =
+                    new.is_some_and(|new| primary_key.iter().any(|column| old[*column] != new[*column]));
                 with_txn(&self.engine.slot, |txn| {
                     txn.note_parent_update();
-                    Ok(())
+                    // A later deletion seals the row's new key, which a concurrent child has not checked.
+                    if moves { txn.seal(row_key) } else { Ok(()) }
                 })?;
                 continue;
             }
@@ -204,6 +233,10 @@ impl DmlExecutor<'_> {
                 continue;
             }
             with_txn(&self.engine.slot, |txn| txn.seal(row_key))?;
+            // Without checks, the seal only keeps a concurrent child from following this change in the binary log.
+            if !self.foreign_key_checks {
+                continue;
+            }
             let action = if new.is_some() { &key.on_update } else { &key.on_delete };
             // InnoDB still finds a deleted row as its own child.
             if new.is_none()
@@ -236,6 +269,10 @@ impl DmlExecutor<'_> {
         };
         self.check_definition_at_commit(table, !table.has_current_sort_order(index))?;
         let children = prefix_range(index_key_prefix(table, index, before));
+        if table.is_logged {
+            let key = reference_key(&children.start);
+            with_txn(&self.engine.slot, |txn| txn.delete(key.clone()).and_then(|()| txn.seal(&key)))?;
+        }
         let mut rest = children.clone();
         while let Some(row_key) =
             with_txn(&self.engine.slot, |txn| lock_next_child(txn, index, &children, &mut rest))?
@@ -284,6 +321,9 @@ impl DmlExecutor<'_> {
             }
             self.apply_row_expressions(table, &mut new, 1, true)?;
             writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
+            if let Some(after) = after.filter(|_| action == "CASCADE") {
+                with_txn(&self.engine.slot, |txn| lock_reference(txn, table, &columns, after))?;
+            }
             // The parent from which the change cascades may not have its new key yet.
             let others = table.foreign_keys.iter().filter(|other| *other != child.key());
             self.check_parents_by(others, table, Some(&old), &new)?;

@@ -183,6 +183,122 @@ fn large_and_grouped_commits_of_several_writers_are_logged_once() {
     }
 }
 
+/// A replica could apply each pair in only one order, and the log does not order concurrent transactions.
+#[test]
+fn transactions_that_a_replica_cannot_swap_conflict() {
+    let (cluster, mut session, _) = start(&TestManifest { mode: "MultiMaster", instances: 2, ..small() });
+    run_all(
+        &mut session,
+        "CREATE TABLE p (id INT PRIMARY KEY, u INT UNIQUE, k INT, KEY (k));
+        CREATE TABLE c (id INT PRIMARY KEY, p INT, u INT, k INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE,
+            FOREIGN KEY (u) REFERENCES p (u), FOREIGN KEY (k) REFERENCES p (k))",
+    );
+    let mut writers = ["it-0", "it-1"].map(|name| cluster.connect_with_long_timeout(name));
+    for pair in [
+        ["INSERT INTO p (id) VALUES (3); DELETE FROM p WHERE id = 3", "INSERT INTO p (id) VALUES (3)"],
+        ["INSERT INTO p VALUES (3, 3, 3); UPDATE p SET u = 4 WHERE id = 3", "INSERT INTO p VALUES (4, 3, 4)"],
+        ["REPLACE INTO p VALUES (3, 3, 3), (4, 3, 4)", "INSERT INTO p VALUES (3, 5, 5)"],
+        ["SET foreign_key_checks = 0; DELETE FROM p WHERE id = 1", "INSERT INTO c (id, p) VALUES (1, 1)"],
+        ["SET foreign_key_checks = 0; INSERT INTO c (id, p) VALUES (1, 1)", "DELETE FROM p WHERE id = 1"],
+        ["INSERT INTO c (id, k) VALUES (1, 7)", "DELETE FROM p WHERE id = 2"],
+        ["INSERT INTO c (id, u) VALUES (1, 1)", "UPDATE p SET id = 9 WHERE id = 1"],
+    ] {
+        for first in [0, 1] {
+            run_all(&mut session, "DELETE FROM c; DELETE FROM p; INSERT INTO p VALUES (1, 1, 7), (2, 2, 7)");
+            for (writer, statements) in writers.iter_mut().zip(pair) {
+                run_all(writer, &format!("SET foreign_key_checks = 1; BEGIN; {statements}"));
+            }
+            run(&mut writers[first], "COMMIT");
+            let second = writers[1 - first].query_drop("COMMIT");
+            assert_eq!(error_code(&second), Some(1213), "{pair:?}, with {first} first");
+        }
+    }
+    // Children of one parent do not conflict with each other, nor do the deletions of different parents.
+    run_all(
+        &mut session,
+        "DELETE FROM c; DELETE FROM p; INSERT INTO p VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3)",
+    );
+    for (id, writer) in (1..).zip(&mut writers) {
+        run_all(
+            writer,
+            &format!("BEGIN; INSERT INTO c VALUES ({id}, 3, 3, 3); DELETE FROM p WHERE id = {id}"),
+        );
+    }
+    writers.iter_mut().for_each(|writer| run(writer, "COMMIT"));
+}
+
+#[test]
+fn deletion_of_a_parent_waits_for_an_unchecked_child() {
+    let (cluster, mut session, _) = start(&small());
+    run_all(
+        &mut session,
+        "CREATE TABLE c (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES t (id)); INSERT INTO t VALUES (1);
+        SET foreign_key_checks = 0; BEGIN; INSERT INTO c VALUES (1, 1)",
+    );
+    let mut other = cluster.connect_with_long_timeout("cluster");
+    std::thread::scope(|scope| {
+        let deletion = scope.spawn(|| error_code(&other.query_drop("DELETE FROM t")));
+        let waits = "SELECT COUNT(*) FROM performance_schema.data_lock_waits";
+        poll(DEFAULT_TIMEOUT, || (query_value(&mut session, waits) == 1).then_some(())).expect("it waits");
+        run(&mut session, "COMMIT");
+        assert_eq!(deletion.join().unwrap(), Some(1451));
+    });
+}
+
+#[test]
+fn every_answer_about_the_position_is_exact_or_missing() {
+    const EXECUTED: [&str; 5] = [
+        "SELECT @@global.gtid_executed",
+        "SHOW MASTER STATUS",
+        "SHOW GLOBAL VARIABLES LIKE 'gtid_executed'",
+        "SHOW VARIABLES WHERE Variable_name = 'gtid_executed'",
+        "SELECT variable_value FROM performance_schema.global_variables WHERE variable_name LIKE 'gtid_e%ted'",
+    ];
+    let (cluster, mut writer, _) = start(&TestManifest { instances: 2, ..small() });
+    let mut replica = cluster.connect_with_long_timeout(&cluster.replica());
+    let last_column = |session: &mut Conn, sql: &str| {
+        let row: Option<mysql::Row> = session.query_first(sql).unwrap();
+        row.map(|row| row.get::<String, _>(row.len() - 1).unwrap())
+    };
+    let before = last_column(&mut writer, EXECUTED[0]).unwrap();
+    let (source, mut count) =
+        before.rsplit_once('-').map(|(source, n)| (source, n.parse::<u64>().unwrap())).unwrap();
+    let mut commit = |writer: &mut Conn| {
+        count += 1;
+        run(writer, &format!("INSERT INTO t VALUES ({count})"));
+        format!("{source}-{count}")
+    };
+    for sql in EXECUTED {
+        let expected = commit(&mut writer);
+        assert_eq!(last_column(&mut writer, sql), Some(expected), "{sql}");
+    }
+    let by_value = "SELECT COUNT(*) FROM performance_schema.session_variables WHERE variable_value = ";
+    let sql = format!("{by_value}'{}'", commit(&mut writer));
+    assert_eq!(query_value(&mut writer, &sql), 1);
+    let awaited = commit(&mut writer);
+    assert_eq!(
+        query_value(&mut writer, &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{awaited}', 0.001)")),
+        0
+    );
+    assert_eq!(query_value(&mut replica, &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{awaited}', 30)")), 0);
+
+    commit(&mut writer);
+    let files: Vec<(String, u32, String)> = replica.query("SHOW BINARY LOGS").unwrap();
+    assert_eq!(files.last().map(|(file, size, _)| (file.clone(), *size)), Some(position(&mut writer)));
+    assert_eq!(error_code(&replica.query_drop(EXECUTED[0])), Some(1235));
+    for sql in &EXECUTED[1..] {
+        assert_eq!(last_column(&mut replica, sql).unwrap_or_default(), "", "{sql}");
+    }
+
+    let purged = last_column(&mut writer, EXECUTED[0]);
+    run(&mut writer, "FLUSH BINARY LOGS");
+    let (file, _) = position(&mut writer);
+    run(&mut writer, &format!("PURGE BINARY LOGS TO '{file}'"));
+    assert_eq!(last_column(&mut writer, "SHOW VARIABLES LIKE 'gtid_purged'"), purged);
+    poll(DEFAULT_TIMEOUT, || (last_column(&mut replica, "SELECT @@gtid_purged") == purged).then_some(()))
+        .expect("the replica learns of the purge");
+}
+
 /// This is how gh-ost swaps tables.
 #[test]
 fn waiting_rename_precedes_the_waiting_writes_of_all_instances() {

@@ -105,6 +105,15 @@ impl FakeVolumeClient {
         let late = self.late.lock().take().expect("there is one");
         self.decide(self.shared.state.lock(), late, true);
     }
+    /// Aborts transactions of a third writer. Only this instance learns of that.
+    pub(crate) fn observe_aborts(&self, writer_slot: WriterSlot, count: u64) {
+        self.shared.state.lock().seqs.insert(writer_slot, count);
+        let to = TxnId { writer_slot, epoch: Epoch(1), seq: Seq(count) }.position();
+        self.engine
+            .get()
+            .expect("the engine is attached")
+            .apply(&[ChangeFeedItem::Advance { writer_slot, to }]);
+    }
     pub(crate) fn hold_commits(&self) {
         self.held_commits.0.lock().0 = true;
     }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "these tests run on native threads")]
 
+mod binary_log;
 mod cache;
 mod conflicts;
 mod fake_volume;

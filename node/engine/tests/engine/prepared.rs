@@ -56,6 +56,22 @@ fn prepared_locks_survive_writer_changes_until_commit_or_rollback() {
 }
 
 #[test]
+fn prepared_child_keeps_its_parent_locked_on_a_new_writer() {
+    let shared = FakeVolume::new();
+    let instance = shared.instance(ClusterMode::SingleMaster, 0, CACHE);
+    instance.put(&key(1), "parent");
+    let mut txn = instance.begin();
+    assert_eq!(txn.lock_parent(&key(1)), Ok(true));
+    txn.put(key(2), Bytes::from_static(b"child")).expect("it is free");
+    txn.prepare(b"x").expect("there is a quorum");
+    let next = shared.instance(ClusterMode::SingleMaster, 0, CACHE);
+    let delete_parent = || next.begin_with(|options| options.lock_wait = Duration::ZERO).delete(key(1));
+    assert_eq!(delete_parent(), Err(StoreError::LockTimeout));
+    assert_eq!(next.store.finish_prepared(b"x", false, options()), Ok(true));
+    assert_eq!(delete_parent(), Ok(()));
+}
+
+#[test]
 fn read_only_transaction_can_be_prepared() {
     let shared = FakeVolume::new();
     let instance = shared.instance(ClusterMode::SingleMaster, 0, CACHE);

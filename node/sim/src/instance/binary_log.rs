@@ -1,6 +1,6 @@
-//! Threads that sequence and read the binary log on every instance, and the check that a replica could apply it.
+//! Threads that sequence and read the binary log on every instance.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use node_binlog::{Change, DumpStart, EventDescription, EventType, FIRST_POSITION, Origin, RowChange};
@@ -10,25 +10,20 @@ use node_sql_catalog::storage::row_store::{StoreError, StoreTxn};
 use node_sql_types::error::SqlResult;
 
 use super::SimInstance;
+use super::replica::{ReplicaRows, RowEvent};
 use super::threads::{sleep, with_host};
 use crate::context::SimContext;
 use crate::net::MS;
 
-/// A row image is one of these bytes, the number of a list or parent row, and an element.
-pub(super) const APPEND: u8 = 0;
-pub(super) const WRITE_PARENT: u8 = 1;
-pub(super) const INSERT_CHILD: u8 = 2;
-pub(super) const DELETE_PARENT: u8 = 3;
-const IMAGE_BYTES: usize = 9;
 /// The bytes of a rows event before and after its images.
 const HEADER_BYTES: usize = 30;
 const CHECKSUM_BYTES: usize = 4;
 
-pub(super) fn log_change(txn: &mut dyn StoreTxn, kind: u8, row: u64, element: u32) -> Result<(), StoreError> {
+pub(super) fn log_change(txn: &mut dyn StoreTxn, event: RowEvent) -> Result<(), StoreError> {
     if !with_host(|_, context| context.oracle.workload.binary_log) {
         return Ok(());
     }
-    let images = &[&[kind][..], &(row as u32).to_le_bytes(), &element.to_le_bytes()].concat();
+    let images = &event.encode();
     let row = RowChange {
         table_map: &[0; 10],
         column_count: 0,
@@ -44,26 +39,16 @@ pub(super) fn log_change(txn: &mut dyn StoreTxn, kind: u8, row: u64, element: u3
 pub(crate) struct ReceivedEvents(BTreeMap<(u32, u64), Vec<u8>>);
 
 impl ReceivedEvents {
-    /// Replays the log, and returns the resulting lists.
-    pub(crate) fn replay(&self) -> BTreeMap<u32, Vec<u32>> {
-        let (mut lists, mut parents) = (BTreeMap::<u32, Vec<u32>>::new(), BTreeSet::new());
-        for image in self
-            .0
-            .values()
-            .flat_map(|event| event[HEADER_BYTES..event.len() - CHECKSUM_BYTES].chunks(IMAGE_BYTES))
-        {
-            let [row, element] =
-                [1, 5].map(|at| u32::from_le_bytes(image[at..at + 4].try_into().expect("four bytes")));
-            match image[0] {
-                APPEND => lists.entry(row).or_default().push(element),
-                WRITE_PARENT => drop(parents.insert(row)),
-                INSERT_CHILD => {
-                    assert!(parents.contains(&row), "the log has a child of the missing row {row}")
+    /// Applies the events in the log's order. Panics at the first one that would stop a replica.
+    pub(crate) fn replay(&self, replica: &mut ReplicaRows) {
+        for ((file, end), event) in &self.0 {
+            let images = event[HEADER_BYTES..event.len() - CHECKSUM_BYTES].chunks(RowEvent::BYTES);
+            for change in images.map(RowEvent::decode) {
+                if let Err(error) = replica.apply(change) {
+                    panic!("a replica cannot apply {change:?} at {file}:{end}: {error}");
                 }
-                _ => assert!(parents.remove(&row), "the log deletes the missing row {row}"),
             }
         }
-        lists
     }
 }
 

@@ -14,9 +14,11 @@ use node_sql_catalog::storage::row_store::{
     TxnOptions,
 };
 
-use super::binary_log::{APPEND, DELETE_PARENT, INSERT_CHILD, WRITE_PARENT, log_change};
+use super::binary_log::log_change;
+use super::replica::RowEvent;
 use super::session::{LOCK_WAIT_TIMEOUT, OpenTxn};
 use super::threads::{sleep, with_host};
+use super::unique_rows;
 use super::workload::{
     CHILDREN, TxnScript, WorkloadOp, append_element, child_key, decode_list, list_row_key, padding_row_key,
     table_end_key, table_start_key,
@@ -114,21 +116,22 @@ impl ScriptRunner<'_> {
                 let element = with_host(|_, context| context.oracle.next_element());
                 let value = self.txn.lock(&list_row_key(list), LockWait::UpTo(LOCK_WAIT_TIMEOUT))?;
                 self.txn.put(list_row_key(list), append_element(value.as_ref(), element))?;
-                log_change(&mut self.txn, APPEND, list, element)?;
+                log_change(&mut self.txn, RowEvent::Append(list, element.into()))?;
                 self.record(ListAction::Append { list: list as u32, element });
             }
             WorkloadOp::WritePadding(row, size) => {
                 self.txn.put(padding_row_key(row), vec![runtime::random_u64() as u8; size + 1].into())?;
                 self.txn.note_parent_update();
-                log_change(&mut self.txn, WRITE_PARENT, row, 0)?;
+                log_change(&mut self.txn, RowEvent::WriteParent(row))?;
             }
             WorkloadOp::InsertChild(row, number) => {
                 if self.txn.lock_parent(&padding_row_key(row))? {
                     self.txn.put(child_key(row, number), Bytes::from_static(b"child"))?;
-                    log_change(&mut self.txn, INSERT_CHILD, row, 0)?;
+                    log_change(&mut self.txn, RowEvent::WriteChild(row, number))?;
                 }
             }
             WorkloadOp::DeletePadding(row) => self.delete_with_children(row)?,
+            WorkloadOp::UniqueRow(op) => unique_rows::run(op, &mut self.txn)?,
             WorkloadOp::Undone(ref op) => {
                 let savepoint = self.txn.savepoint();
                 self.run_statement(op)?;
@@ -218,7 +221,7 @@ impl ScriptRunner<'_> {
         }
         self.txn.delete(padding_row_key(row))?;
         self.txn.seal(&padding_row_key(row))?;
-        log_change(&mut self.txn, DELETE_PARENT, row, 0)?;
+        log_change(&mut self.txn, RowEvent::DeleteParent(row))?;
         for key in (0..CHILDREN).map(|number| child_key(row, number)) {
             if self.txn.get(&key, ReadMode::Latest)?.is_some() {
                 self.txn.delete(key)?;

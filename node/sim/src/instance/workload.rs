@@ -12,6 +12,7 @@ use node_core::locks::LockMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_core::wire::RowVersion;
 
+use super::unique_rows::{self, UniqueRowOp};
 use crate::Random;
 
 /// How long a transaction can be idle, in microseconds.
@@ -36,6 +37,7 @@ pub(super) enum WorkloadOp {
     InsertChild(u64, u64),
     /// A deletion of a padding row and its children.
     DeletePadding(u64),
+    UniqueRow(UniqueRowOp),
     /// A write with a key that the row store rejects. The instance proposes it without validating the key.
     WriteInvalidKey,
     /// The client is idle for this many microseconds.
@@ -76,6 +78,8 @@ pub(crate) struct Workload {
     pub(crate) hot_rows: bool,
     /// Whether further clients increment counters under locks (`super::counters`).
     pub(crate) counters: bool,
+    /// Whether some transactions change the table of [`super::unique_rows`].
+    pub(crate) unique_rows: bool,
     pub(crate) binary_log: bool,
     /// Whether some transactions keep a snapshot open for seconds.
     pub(crate) idle_transactions: bool,
@@ -120,6 +124,7 @@ impl Workload {
             range_reads: false,
             hot_rows: false,
             counters: false,
+            unique_rows: false,
             binary_log: false,
             idle_transactions: false,
             cluster_row_locks: false,
@@ -140,6 +145,7 @@ impl Workload {
             .map(list_row_key)
             .chain((0..self.padding_rows).map(padding_row_key))
             .chain(children)
+            .chain(unique_rows::keys())
             .collect()
     }
     pub(super) fn random_script(&self, writer: bool, random: &mut Random) -> TxnScript {
@@ -164,6 +170,9 @@ impl Workload {
             if long && !autocommit {
                 ops.push(WorkloadOp::Think(random.below(120_000)));
             }
+        }
+        if self.unique_rows && writes && random.chance(50) {
+            add_unique_row_changes(&mut ops, random);
         }
         if random.chance(2) && writes && !autocommit {
             // A large transaction that writes every row, in key order so that deadlocks stay rare.
@@ -238,6 +247,16 @@ impl Workload {
             89..96 => WorkloadOp::WritePadding(random.below(self.padding_rows), random.below(300) as usize),
             _ => WorkloadOp::DeletePadding(random.below(self.padding_rows)),
         }
+    }
+}
+
+/// Adds changes of a row to a transaction, or lets them replace its statements.
+fn add_unique_row_changes(ops: &mut Vec<WorkloadOp>, random: &mut Random) {
+    if random.chance(60) {
+        ops.clear();
+    }
+    for op in unique_rows::random_ops(random).into_iter().map(WorkloadOp::UniqueRow) {
+        ops.push(if random.chance(10) { WorkloadOp::Undone(Box::new(op)) } else { op });
     }
 }
 

@@ -164,13 +164,13 @@ impl Simulation {
         if oracle.workload.schema_changes {
             check_final_tables(rows);
         }
+        if oracle.workload.binary_log {
+            oracle.check_binary_log(rows);
+        }
         let ends = decode_all_lists(rows);
         let oracle = &mut self.context.oracle;
         oracle.check_read_ranges();
         check_counters(oracle.committed());
-        if oracle.workload.binary_log {
-            assert_eq!(oracle.log_events.replay(), ends, "the binary log leads to other rows");
-        }
         oracle.history.final_lists = ends;
         let anomalies = list_append::check(&oracle.history);
         if let Some(first) = anomalies.first() {

@@ -2,6 +2,7 @@
 //! vector, and another simulation must be able to bootstrap from it. `CUTS=N` sets the number of runs.
 
 use node_core::injected_bugs::InjectedBug;
+use node_core::quorum::ClusterMode;
 use node_sim::{SimBug, SimConfig, Simulation, VolumeCheckpoint};
 
 fn run_count() -> u64 {
@@ -35,6 +36,30 @@ fn volume_bootstrapped_from_checkpoint_has_acknowledged_writes() {
 }
 
 #[test]
+fn binary_log_is_replayed_on_the_rows_of_a_checkpoint() {
+    let replay = |seed: u64, injected_bug| {
+        let setup = SimConfig {
+            binary_log: true,
+            duration_ms: 1_000,
+            ..SimConfig::fault_free(3, 3, ClusterMode::MultiMaster)
+        };
+        let source = Simulation::new(seed, SimConfig { checkpoints: true, ..setup });
+        let Some(checkpoint) = source.run_with_checkpoint().1 else { return Ok(()) };
+        let clone =
+            || _ = Simulation::from_checkpoint(seed, SimConfig { injected_bug, ..setup }, checkpoint).run();
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(clone))
+            .map_err(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default())
+    };
+    let bug = SimBug::Core(InjectedBug::LogIgnoresTransientKeys);
+    let (found, error) = (0..100)
+        .find_map(|seed| Some((seed, replay(seed, bug).err()?)))
+        .expect("the injected bug is detected");
+    println!("{bug:?} is found by seed {found}: {error}");
+    assert!(error.contains("duplicate"), "{error}");
+    assert_eq!(replay(found, SimBug::None), Ok(()));
+}
+
+#[test]
 fn premature_checkpoint_is_detected() {
     let plant = SimBug::Core(InjectedBug::CheckpointSkipsReadIndex);
     let lacks = |number| {
@@ -49,7 +74,7 @@ fn premature_checkpoint_is_detected() {
 #[test]
 fn disk_without_base_backup_prevents_volume_from_forming() {
     let cut = (0..50).find_map(take_checkpoint).expect("the run produces a checkpoint");
-    let setup = SimConfig::fault_free(3, 1, node_core::quorum::ClusterMode::SingleMaster);
+    let setup = SimConfig::fault_free(3, 1, ClusterMode::SingleMaster);
     let mut world = Simulation::from_checkpoint(1, setup, cut);
     world.replace_disk(2);
     assert_eq!(world.wait_for_writer(None, 5_000), None, "it would be a member without any row");

@@ -36,7 +36,8 @@ fn config_exposing(bug: SimBug, mut setup: SimConfig) -> SimConfig {
         SimBug::Core(
             InjectedBug::LogIgnoresDependencies
             | InjectedBug::LogSkipsSlowCommit
-            | InjectedBug::LogHeadNotCompared,
+            | InjectedBug::LogHeadNotCompared
+            | InjectedBug::LogIgnoresTransientKeys,
         ) => setup.binary_log = !setup.mixed_versions,
         _ => {}
     }
@@ -70,7 +71,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 26] = [
+const INJECTED_BUGS: [SimBug; 27] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -97,6 +98,7 @@ const INJECTED_BUGS: [SimBug; 26] = [
     SimBug::Core(InjectedBug::LogIgnoresDependencies),
     SimBug::Core(InjectedBug::LogSkipsSlowCommit),
     SimBug::Core(InjectedBug::LogHeadNotCompared),
+    SimBug::Core(InjectedBug::LogIgnoresTransientKeys),
 ];
 
 #[test]

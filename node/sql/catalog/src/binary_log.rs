@@ -7,6 +7,7 @@
 mod activation;
 mod head;
 pub mod outbox;
+mod position;
 mod reader;
 mod retention;
 mod sequencer;
@@ -18,10 +19,12 @@ use std::time::Duration;
 use node_binlog::{GtidSet, LogFile, SourceId};
 use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
+use sha2::{Digest, Sha256};
 
 use crate::storage::row_store::{Key, KeyRange, RowStore, StoreTxn, TxnOptions};
 pub use activation::{LogSwitch, is_logging};
 pub use head::Head;
+pub use position::{LogPosition, PositionRequest, is_position_variable};
 pub use reader::LogReader;
 pub use retention::PurgeLimit;
 
@@ -33,6 +36,8 @@ const ATTEMPTS_MAX: u32 = 50;
 /// The indexes of the hidden table.
 #[derive(Clone, Copy)]
 enum Index {
+    /// Has only tombstones. See [`reference_key`].
+    References = 3,
     Pages = 4,
     Chunks = 5,
     Outbox = 6,
@@ -53,6 +58,16 @@ impl Index {
     fn range(self, start: &[u64], end: u64) -> KeyRange {
         KeyRange { start: self.key(start), end: Some(self.key(&[end])) }
     }
+}
+
+pub fn is_log_key(key: &[u8]) -> bool {
+    key.starts_with(&LOG_TABLE.to_be_bytes())
+}
+
+/// Returns the key that stands for all child rows with one value of a foreign key. `children` is the common prefix
+/// of their index entries.
+pub fn reference_key(children: &[u8]) -> Key {
+    [&Index::References.key(&[])[..], &Sha256::digest(children)[..16]].concat().into()
 }
 
 /// An instance's settings for new files.
@@ -131,7 +146,7 @@ impl BinaryLog {
         self.transaction(|txn| Head::read_open(txn, self.settings.source))
     }
 
-    pub fn status(&self) -> SqlResult<Option<LogStatus>> {
+    pub(crate) fn status(&self) -> SqlResult<Option<LogStatus>> {
         self.transaction(|txn| {
             let Some(head) = Head::read_open(txn, self.settings.source)? else { return Ok(None) };
             if !head.current.has_gtids {

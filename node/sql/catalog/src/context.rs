@@ -208,21 +208,10 @@ impl InstanceState {
         Ok(BinaryLog { store, settings: self.variables.log_settings(now), killed })
     }
 
-    /// Updates the variables that describe the binary log.
+    /// Updates the variables that say whether the binary log is open. Its position may be behind the rows, so
+    /// clients get [`Self::binary_log_position`].
     pub fn show_binary_log(&self, log: &BinaryLog) -> SqlResult<Option<LogStatus>> {
         log.status().inspect(|status| self.variables.show_binary_log(status.as_ref()))
-    }
-
-    /// Returns the extent of the binary log, after adding all commits so far.
-    pub fn flush_binary_log(&self, log: &BinaryLog) -> SqlResult<Option<LogStatus>> {
-        if !self.variables.requests_binary_log() && !self.variables.is_binary_log_open() {
-            return Ok(None);
-        }
-        if log.store.is_writable() {
-            log.catch_up()?;
-            log.flush()?;
-        }
-        self.show_binary_log(log)
     }
 }
 

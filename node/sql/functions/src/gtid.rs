@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use node_binlog::GtidSet;
+use node_sql_catalog::binary_log::{LogPosition, PositionRequest};
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
@@ -37,12 +38,15 @@ fn wait_for_set(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     if seconds < 0.0 {
         return Err(SqlError::wrong_arguments("WAIT_FOR_EXECUTED_GTID_SET.").into());
     }
-    let log = ctx.instance.binary_log(args.kill_signal().flag())?;
     loop {
-        let status = log.status()?.filter(|status| status.current.has_gtids);
-        let status = status.ok_or_else(|| {
-            SqlError::new(3062, "Cannot use WAIT_FOR_EXECUTED_GTID_SET when GTID_MODE = OFF.")
-        })?;
+        let status =
+            match ctx.instance.binary_log_position(PositionRequest::Sequenced, args.kill_signal().flag())? {
+                LogPosition::Known(status) if status.current.has_gtids => status,
+                _ => {
+                    let text = "Cannot use WAIT_FOR_EXECUTED_GTID_SET when GTID_MODE = OFF.";
+                    return Err(SqlError::new(3062, text).into());
+                }
+            };
         if awaited.is_subset(&status.executed) {
             return Ok(Value::Int(0));
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::binary_log::is_position_variable;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::session::user_variable_type::UserVariableType;
 use node_sql_types::collation::Collation;
@@ -172,11 +173,8 @@ fn to_sqlite_value(value: Value) -> Value {
 /// Returns the value of a system variable. It is called as `system_variable('global' | 'session', name)`.
 fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (scope, name) = (args.text(0)?, args.text(1)?);
-    if ["gtid_executed", "gtid_purged"].iter().any(|set| name.eq_ignore_ascii_case(set)) {
-        let status = ctx.instance.flush_binary_log(&ctx.instance.binary_log(args.kill_signal().flag())?)?;
-        let set =
-            status.map(|it| if name.eq_ignore_ascii_case("gtid_purged") { it.purged } else { it.executed });
-        return Ok(set.unwrap_or_default().to_string().into());
+    if is_position_variable(&name) {
+        return Ok(ctx.instance.position_variable(&name, args.kill_signal().flag())?.into());
     }
     if scope == "global" {
         return Ok(to_sqlite_value(ctx.instance.variables.get(&name)?));

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
+use node_sql_catalog::binary_log::is_position_variable;
 use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::storage::encoding::push_key;
 use node_sql_types::error::SqlResult;
 use node_sql_types::like::like_matches;
@@ -13,6 +15,8 @@ use super::TableScan;
 /// A join restarts the scan of its inner table for every outer row. After this many different filters, the scan
 /// computes all rows once.
 const FILTERS_MAX: usize = 8;
+/// The column of `global_variables` and `session_variables` that follows the name.
+const VARIABLE_VALUE: usize = 1;
 
 /// The rows of a system table, and the positions of those that match the current scan.
 #[derive(Default)]
@@ -25,11 +29,42 @@ pub(super) struct SystemTableRows {
     /// Row positions, keyed by the values of the columns in the bit mask `by`.
     index: HashMap<Vec<u8>, Vec<usize>>,
     by: i32,
+    /// The rows of the variables that show the binary log's position, while they lack their values. Those take a
+    /// commit to compute, and drivers read other variables whenever they connect.
+    pending_positions: Vec<usize>,
 }
 
 impl SystemTableRows {
-    pub(super) fn row(&self, position: usize) -> Option<&Vec<Value>> {
-        self.rows.as_ref()?.get(*self.found.get(position)?)
+    fn new(table: &TableDef, rows: Vec<Vec<Value>>) -> Self {
+        let mut pending_positions = Vec::new();
+        if matches!(table.name.as_str(), "global_variables" | "session_variables") {
+            pending_positions
+                .extend((0..rows.len()).filter(|row| is_position_variable(&rows[*row][0].text())));
+        }
+        Self { rows: Some(rows), pending_positions, ..Self::default() }
+    }
+
+    pub(super) fn cell(
+        &mut self,
+        position: usize,
+        column: usize,
+        context: &SessionContext,
+    ) -> Option<&Value> {
+        let row = *self.found.get(position)?;
+        if column == VARIABLE_VALUE && self.pending_positions.contains(&row) {
+            self.compute_positions(context);
+        }
+        self.rows.as_ref()?.get(row)?.get(column)
+    }
+
+    /// An unknown position is empty, so that the other variables can be listed on a replica and without a quorum.
+    fn compute_positions(&mut self, context: &SessionContext) {
+        let Some(rows) = &mut self.rows else { return };
+        for row in self.pending_positions.drain(..) {
+            let killed = context.session.lock().kill.flag();
+            let value = context.instance.position_variable(&rows[row][0].text(), killed);
+            rows[row][VARIABLE_VALUE] = value.unwrap_or_default().into();
+        }
     }
 
     fn find(&mut self, table: &TableDef, by: i32, filter_values: &[Value]) {
@@ -118,8 +153,10 @@ impl TableScan {
         {
             let filter = if filter_count > FILTERS_MAX { ObjectFilter::default() } else { filter };
             let rows = provider.rows(table, &|database, name| filter.matches(database, name))?;
-            self.computed =
-                SystemTableRows { rows: Some(rows), filter, filter_count, ..SystemTableRows::default() };
+            self.computed = SystemTableRows { filter, filter_count, ..SystemTableRows::new(table, rows) };
+        }
+        if by >> VARIABLE_VALUE & 1 == 1 {
+            self.computed.compute_positions(&provider.context);
         }
         self.computed.find(table, by, values);
         Ok(())

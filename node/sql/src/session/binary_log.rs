@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use node_binlog::{DumpRequest, DumpStart, EventDescription, FIRST_POSITION, file_name, parse_file_name};
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::binary_log::{BinaryLog, LogReader, PurgeLimit};
+use node_sql_catalog::binary_log::{BinaryLog, LogPosition, LogReader, PositionRequest, PurgeLimit};
 use node_sql_catalog::plan::{BinaryLogChange, ShowBinaryLog};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -28,6 +28,10 @@ pub trait EventSink {
 impl Session {
     fn binary_log(&self) -> SqlResult<BinaryLog> {
         self.context.instance.binary_log(self.interrupt.kill.flag())
+    }
+
+    fn log_position(&self, request: PositionRequest) -> SqlResult<LogPosition> {
+        self.context.instance.binary_log_position(request, self.interrupt.kill.flag())
     }
 
     /// Fails unless the account may read the binary log.
@@ -126,12 +130,14 @@ impl Session {
         row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<()> {
         let log = self.binary_log()?;
-        let Some(status) = self.context.instance.flush_binary_log(&log)? else {
+        let request = match show {
+            ShowBinaryLog::Status => PositionRequest::OfRows,
+            ShowBinaryLog::Files | ShowBinaryLog::Events { .. } => PositionRequest::AfterAcknowledgedCommits,
+        };
+        let LogPosition::Known(status) = self.log_position(request)? else {
             return if *show == ShowBinaryLog::Files { Err(SqlError::no_binary_logging()) } else { Ok(()) };
         };
         match show {
-            // A replica cannot tell which position its rows correspond to.
-            ShowBinaryLog::Status if !self.store.is_writable() => Ok(()),
             ShowBinaryLog::Status => {
                 let (file, gtids) = (status.current, status.executed.to_string());
                 row(&[file_name(file.number).into(), file.size().into(), "".into(), "".into(), gtids.into()])
@@ -193,7 +199,7 @@ impl Session {
         values: BindValues<'_>,
     ) -> SqlResult<()> {
         let log = self.binary_log()?;
-        if self.context.instance.flush_binary_log(&log)?.is_none() {
+        if matches!(self.log_position(PositionRequest::Sequenced)?, LogPosition::Closed) {
             return Ok(());
         }
         match change {

@@ -18,7 +18,7 @@ pub const CHUNK_BYTES: usize = 128 << 10;
 /// Identifies an entry, and sorts it after all entries that its transaction depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp {
-    /// The result of [`rank`] for what the instance had applied.
+    /// The result of [`rank`] for what the instance had applied, and for the dependencies of those commits.
     pub rank: (u64, u64),
     /// A random ID of the process.
     pub process: u64,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use node_core::dead_ranges::{DeadRanges, MARKER_PREFIX};
 use node_sql_types::error::SqlResult;
 
-use crate::binary_log::LOG_TABLE;
+use crate::binary_log::is_log_key;
 use crate::catalog::TableDef;
 use crate::storage::catalog_rows::{
     KeysPendingDeletion, all_tables_range, decode, forwarding_endpoint_key, pending_deletions_range,
@@ -42,7 +42,7 @@ impl DroppedDataFilter {
             return Ok(None);
         }
         // The binary log has deleted rows too, and a restored cluster starts a new one.
-        if key.starts_with(&LOG_TABLE.to_be_bytes()) {
+        if is_log_key(key) {
             return Ok(None);
         }
         let id = u32::from_be_bytes([a, b, c, d]);

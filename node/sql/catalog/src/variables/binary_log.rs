@@ -81,8 +81,6 @@ impl GlobalVariables {
                 self.put(name, value.into());
             }
         }
-        self.put("gtid_executed", status.map(|it| it.executed.to_string()).unwrap_or_default().into());
-        self.put("gtid_purged", status.map(|it| it.purged.to_string()).unwrap_or_default().into());
         self.put("log_replica_updates", status.is_some().into());
         self.put("log_bin", status.is_some().into());
     }
