@@ -27,7 +27,7 @@ from .workload import SCHEMA, Workload, connect
 PARAMETERS = {"binlog_format": "ROW", "gtid_mode": "ON", "binlog_row_metadata": "FULL", "max_binlog_size": "1000000"}
 
 
-def compare_events(cache: Path) -> int:
+def compare_events(cache: Path, *, is_quick: bool) -> int:
     with tempfile.TemporaryDirectory() as name, ExitStack() as cleanup:
         directory, home = Path(name), mysql_home(cache)
         cleanup.callback((mysql := MySql(home, directory / "mysql", GTID_OPTIONS)).stop)
@@ -36,7 +36,7 @@ def compare_events(cache: Path) -> int:
         expected, found = (events.logged(cache, server.login, directory) for server in (mysql, borealis))
         require_equal(dict(enumerate(found[0])), dict(enumerate(expected[0])), "the rows events")
         require_equal(dict(enumerate(found[1])), dict(enumerate(expected[1])), "the parsed events")
-        charsets.compare(home, mysql.login, borealis.login, directory)
+        charsets.compare(home, mysql.login, borealis.login, directory, is_quick=is_quick)
         return len(found[0])
 
 
@@ -86,11 +86,11 @@ def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: 
 
 
 def run(cache: Path, kills: int, seed: int, *, is_quick: bool) -> str:
-    """A quick run leaves out Debezium and mysqlbinlog."""
+    """A quick run leaves out Debezium, mysqlbinlog and most character sets."""
     kinds: list[type[Reader]] = [Replica, PythonReader]
     if not is_quick:
         kinds += [MysqlBinlog, Debezium]
-    compared = compare_events(cache)
+    compared = compare_events(cache, is_quick=is_quick)
     transactions = sum(follow(cache, mode, kinds, kills, seed) for mode in ("single-master", "multi-master"))
     return (
         f"{len(kinds)} clients end with equal rows after {transactions:,} transactions and {kills} kills in each mode; "

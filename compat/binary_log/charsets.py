@@ -9,6 +9,7 @@ from .events import capture
 from .readers import executed_gtids, query, require_equal, start_replica, wait_until
 
 DATABASE = "charsets"
+QUICK_CHARSETS = ["latin1", "gbk", "ujis", "gb18030", "utf32"]
 LETTERS = "😀한中日กაԱאبяλłéz"
 # A length prefix grows above 255 bytes, which each width of a character reaches at another length.
 LENGTHS = (1, 63, 64, 85, 86, 127, 128, 255)
@@ -49,12 +50,13 @@ def stored_bytes(login: Login, samples: dict[str, str]) -> dict[str, object]:
     return {name: query(login, f"SELECT id, {values} FROM {DATABASE}.`{name}` ORDER BY id") for name in samples}
 
 
-def compare(home: Path, mysql: Login, borealis: Login, directory: Path) -> None:
-    """Leaves MySQL running as a replica of Borealis."""
+def compare(home: Path, mysql: Login, borealis: Login, directory: Path, *, is_quick: bool) -> None:
+    """Leaves MySQL running as a replica of Borealis. A quick run compares all widths, but only some events."""
     servers = [mysql, borealis]
     widths = [{row["Charset"]: row["Maxlen"] for row in query(server, "SHOW CHARACTER SET")} for server in servers]
     require_equal(widths[1], widths[0], "the widths of the character sets")
-    samples = {name: "z" if name == "binary" else common_letters(servers, name) for name in sorted(widths[0])}
+    names = QUICK_CHARSETS if is_quick else sorted(widths[0])
+    samples = {name: "z" if name == "binary" else common_letters(servers, name) for name in names}
     before = executed_gtids(borealis)
     expected, found = (capture(home, server, directory, statements(samples)) for server in servers)
     require_equal(dict(enumerate(found[2])), dict(enumerate(expected[2])), "the table maps of the character sets")
