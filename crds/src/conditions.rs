@@ -41,6 +41,8 @@ pub enum ConditionType {
     UsersApplied,
     /// The first setup has completed. The condition stays true if a later change of the setup fails.
     Initialized,
+    /// A warning, present only while a table that an earlier release has stored needs repair.
+    TablesNeedRepair,
 }
 
 /// The reason for a condition's status.
@@ -151,6 +153,8 @@ pub enum ConditionReason {
     AutoPaused,
     /// The cluster is starting its instances after a pause.
     Resuming,
+    /// An earlier release has left tables damaged, or with collation weights that cannot be upgraded automatically.
+    LeftByEarlierRelease,
 }
 
 /// A one-word summary of a cluster's state.
@@ -242,6 +246,8 @@ pub enum EventReason {
     AutoPaused,
     /// The cluster is starting its instances after a pause.
     Resuming,
+    /// A table that an earlier release has stored needs repair.
+    TablesNeedRepair,
 }
 
 macro_rules! display_as_variant {

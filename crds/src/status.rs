@@ -96,7 +96,7 @@ pub struct AuroraClusterStatus {
     /// Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
     /// StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
     /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
-    /// Backup, Snapshots and ParametersIneffective.
+    /// Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
     pub conditions: Vec<Condition>,
 }
 

@@ -3393,7 +3393,7 @@ spec:
                   Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
                   StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
                   Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
-                  Backup, Snapshots and ParametersIneffective.
+                  Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
                 items:
                   description: A condition describes one aspect of the resource's current state.
                   properties:

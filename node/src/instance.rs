@@ -193,6 +193,7 @@ fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &Instanc
         refuses_clients: report.refuses_clients,
         storage_nodes: u8::try_from(volume.nodes_up).ok(),
         outdated_tables: report.outdated_tables as u64,
+        table_warnings: report.table_warnings.clone(),
         endpoint_waits: report.endpoint_delayed,
         ..identity.clone()
     })

@@ -66,6 +66,10 @@ pub struct InstanceStatus {
     /// Number of tables that are still stored in an earlier release's format and must be rebuilt. Such a
     /// table can be read, but writes to it wait for the rebuild.
     pub outdated_tables: u64,
+    /// On a writer, a message for each table that an earlier release has left damaged, or with collation weights that
+    /// cannot be upgraded automatically. A long list is cut short.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub table_warnings: Vec<String>,
     /// Whether the cluster endpoint must keep its current target for now, even if this instance is the
     /// writer. This simulates stale DNS after a failover (`spec.realism`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]

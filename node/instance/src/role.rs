@@ -112,6 +112,8 @@ pub struct InstanceReport {
     pub refuses_clients: bool,
     /// On a writer, the number of tables that must still be rebuilt in the current format.
     pub outdated_tables: usize,
+    /// On a writer, a message for each table that needs a user's repair.
+    pub table_warnings: Vec<String>,
     /// Whether the configured database exists, or the instance has stopped waiting for it.
     pub database_ready: bool,
     /// Whether the cluster endpoint must not route to this instance yet.
@@ -397,6 +399,7 @@ impl RunningInstance {
             idle_seconds: server.and_then(|one| one.activity().idle_time()).map_or(0, |idle| idle.as_secs()),
             refuses_clients: server.is_some_and(|one| one.activity().refuses_clients()),
             outdated_tables: server.filter(|_| writes).map_or(0, MysqlServer::outdated_tables),
+            table_warnings: server.filter(|_| writes).map(MysqlServer::table_warnings).unwrap_or_default(),
             database_ready: prepared,
             endpoint_delayed,
             stopping,

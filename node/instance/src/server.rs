@@ -258,6 +258,9 @@ impl MysqlServer {
     pub(crate) fn outdated_tables(&self) -> usize {
         self.backend.instance.outdated_tables.load(Ordering::Relaxed)
     }
+    pub(crate) fn table_warnings(&self) -> Vec<String> {
+        self.backend.sessions.table_warnings()
+    }
     /// Updates the server's role. Call this whenever the instance becomes a writer or a replica.
     pub(crate) fn set_writer(&self, writer: bool) {
         // This sets `@@innodb_read_only`.

@@ -52,6 +52,9 @@ pub(crate) struct StatusReport {
     /// Parameters and container options that have no effect, each with a warning.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) ineffective_parameters: BTreeMap<String, String>,
+    /// A message for each table that needs repair.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) table_warnings: Vec<String>,
     /// The instances that the endpoints route to; none in multi-master mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) targets: Option<EndpointTargets>,
@@ -231,7 +234,8 @@ impl StatusReport {
             .iter()
             .map(|(name, password)| format!("The password of {name} is {}\n", shell_quote(password)));
         let warnings = self.ineffective_parameters.values().map(|warning| format!("Warning: {warning}.\n"));
-        let notes: String = users.chain(warnings).collect();
+        let tables = self.table_warnings.iter().map(|warning| format!("Warning: {warning}\n"));
+        let notes: String = users.chain(warnings).chain(tables).collect();
         format!("{}{}{notes}", format_columns(&rows), if notes.is_empty() { "" } else { "\n" })
     }
 
@@ -393,6 +397,7 @@ pub(crate) mod tests {
             custom_endpoints: Vec::new(),
             archive: None,
             ineffective_parameters: BTreeMap::new(),
+            table_warnings: Vec::new(),
             targets: None,
             auto_pause: None,
         }

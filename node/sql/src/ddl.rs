@@ -9,6 +9,7 @@ mod alter;
 mod alter_algorithm;
 mod altered_definition;
 mod check_table;
+mod collation_weights;
 mod events;
 mod foreign_keys;
 mod partitions;
@@ -50,6 +51,7 @@ use crate::events::last_run_key;
 use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
+pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.
 pub(crate) struct DdlExecutor<'a> {
@@ -320,7 +322,7 @@ impl<'a> DdlExecutor<'a> {
             }
             executor.check_earlier_references(&table)?;
             executor.apply_session_settings(&mut table)?;
-            table.select_collation_version(executor.supports_unicode_weights()?);
+            executor.choose_weights(txn, (None, &mut table), true, &[])?;
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
@@ -415,7 +417,9 @@ impl<'a> DdlExecutor<'a> {
                 return Err(SqlError::new(1701, text));
             }
             let new_id = executor.next_table_id(txn)?;
-            truncate_table(txn, table, new_id)
+            let mut empty = table.clone();
+            executor.choose_weights(txn, (Some(&table), &mut empty), true, &[])?;
+            truncate_table(txn, empty, new_id)
         })?;
         self.has_garbage = true;
         Ok(())
@@ -476,7 +480,7 @@ impl<'a> DdlExecutor<'a> {
         }
         table.database.clone_from(&to.database);
         table.name.clone_from(&to.table);
-        Ok(())
+        collation_weights::check_weights_under_new_name(txn, table)
     }
 
     /// Checks that a foreign key's parent table exists, and increments the version of the parent's definition

@@ -246,9 +246,13 @@ impl<'a> DmlExecutor<'a> {
     }
 
     /// Makes the commit conditional on the table's definition being unchanged. If `wait` is set, instead
-    /// returns an error that makes the statement wait for the running schema change and then retry.
+    /// returns an error that makes the statement wait for the running schema change and then retry. Fails with
+    /// 1194 if the table is damaged.
     pub(crate) fn check_definition_at_commit(&self, table: &TableDef, wait: bool) -> SqlResult<()> {
-        with_txn(&self.engine.slot, |txn| Ok(check_definition_at_commit(txn, table, wait)))?
+        // The keys of a replaced definition look damaged too, so the definition is verified afterwards.
+        let damage = self.catalog.table_damage(table)?;
+        with_txn(&self.engine.slot, |txn| Ok(check_definition_at_commit(txn, table, wait)))??;
+        damage.map_or(Ok(()), |damage| Err(damage.to_error(table)))
     }
 
     fn warn(&self, error: SqlError) {

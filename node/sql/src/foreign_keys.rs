@@ -7,6 +7,9 @@
 //!
 //! A replica repeats the checks and actions in the binary log's order. Where no single parent row orders a new child
 //! and the removal of its key, both transactions therefore use a [`reference_key`] in the same way.
+//!
+//! A child row belongs to the parent row that it equals under the parent's collation weights. If release 0.2.0 has given
+//! the child table other weights, its index cannot find those rows, so the table is scanned.
 
 use std::sync::Arc;
 
@@ -16,7 +19,9 @@ use node_sql_catalog::catalog::{
 };
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::storage::catalog_rows::key_after as after_key;
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
+use node_sql_catalog::storage::encoding::{
+    ROW_INDEX, decode_row, index_prefix, index_range, prefix_range, push_key,
+};
 use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
@@ -25,9 +30,12 @@ use node_sql_types::types::{ColumnType, Value};
 use crate::dml::DmlExecutor;
 use crate::rows::RowWriter;
 use crate::rows::with_txn;
+use crate::virtual_table::SharedTxnState;
 
 /// Maximum depth of cascading actions, as in MySQL.
 const CASCADES_MAX: usize = 15;
+/// Number of rows read at a time from a child table whose index cannot be used.
+const SCAN_BATCH_ROWS: usize = 32;
 
 /// Formats a foreign key for an error message: `` (`db`.`child`, CONSTRAINT `name` FOREIGN KEY (…) REFERENCES
 /// `parent` (…)) ``.
@@ -68,10 +76,23 @@ pub(crate) fn find_supporting_index<'t>(table: &'t TableDef, columns: &[usize]) 
 }
 
 /// Returns the key prefix of the index entries that start with these values.
-fn index_key_prefix(table: &TableDef, index: &IndexDef, values: &[Value]) -> Vec<u8> {
+pub(crate) fn index_key_prefix(table: &TableDef, index: &IndexDef, values: &[Value]) -> Vec<u8> {
     let id = if index.primary { ROW_INDEX } else { index.id };
     let mut key = index_prefix(table.id, id);
     for (value, column) in values.iter().zip(&index.columns) {
+        push_key(value, &table.columns[*column].ty, None, &mut key);
+    }
+    key
+}
+
+/// Encodes values so that they are equal exactly if these columns of `table` would take them for equal.
+pub(crate) fn comparison_key<'v>(
+    table: &TableDef,
+    columns: &[usize],
+    values: impl IntoIterator<Item = &'v Value>,
+) -> Vec<u8> {
+    let mut key = Vec::new();
+    for (value, column) in values.into_iter().zip(columns) {
         push_key(value, &table.columns[*column].ty, None, &mut key);
     }
     key
@@ -120,23 +141,88 @@ fn lock_reference(
     }
 }
 
-/// Locks the first index entry in `rest`, which is the unprocessed part of `children`, and returns its row key.
-/// It waits for a transaction that is deleting the child or moving it to another parent.
-fn lock_next_child(
-    txn: &mut dyn StoreTxn,
-    index: &IndexDef,
-    children: &KeyRange,
-    rest: &mut KeyRange,
-) -> Result<Option<Key>, StoreError> {
-    while let Some((entry, _)) = txn.scan(rest, false, 1, ReadMode::Latest)?.pop() {
-        if let Some(value) = txn.get(&entry, ReadMode::Share)? {
-            rest.start = after_key(&entry);
-            return Ok(Some(if index.primary { entry } else { value }));
-        }
-        // The child may only have received another primary key, which can sort before the old one.
-        rest.start = children.start.clone();
+/// The search for the children of one parent row.
+struct ChildSearch<'t> {
+    table: &'t TableDef,
+    /// The referencing columns.
+    columns: &'t [usize],
+    /// The index that finds the children, or `None` if its weights differ from the parent's.
+    index: Option<&'t IndexDef>,
+    /// The table and columns whose types decide which values are equal.
+    compared_as: (&'t TableDef, Vec<usize>),
+    /// The [`comparison_key`] of the parent row.
+    parent_key: Vec<u8>,
+    range: KeyRange,
+    /// The unprocessed part of `range`.
+    rest: KeyRange,
+}
+
+impl<'t> ChildSearch<'t> {
+    fn new(
+        child: &'t ReferencingForeignKey,
+        (index, columns): (&'t IndexDef, &'t [usize]),
+        parent: &'t TableDef,
+        values: &[Value],
+    ) -> Self {
+        let (table, key) = (&*child.table, child.key());
+        let is_mixed = table.has_legacy_weights() != parent.has_legacy_weights()
+            && table.depends_on_weights(key, parent);
+        let (compared_as, range) = match is_mixed {
+            true => {
+                ((parent, column_ordinals(parent, &key.parent_columns)), index_range(table.id, ROW_INDEX))
+            }
+            false => ((table, columns.to_vec()), prefix_range(index_key_prefix(table, index, values))),
+        };
+        let parent_key = comparison_key(compared_as.0, &compared_as.1, values);
+        let index = (!is_mixed).then_some(index);
+        Self { table, columns, index, compared_as, parent_key, rest: range.clone(), range }
     }
-    txn.lock_gap(&rest.start, GapLockKind::SearchEnd).map(|()| None)
+
+    fn is_child(&self, row: &[Value]) -> bool {
+        let (table, columns) = &self.compared_as;
+        comparison_key(table, columns, self.columns.iter().map(|column| &row[*column])) == self.parent_key
+    }
+
+    /// Locks the next child, and returns its row key. It waits for a transaction that is deleting the child or moving
+    /// it to another parent.
+    fn lock_next(&mut self, slot: &SharedTxnState) -> SqlResult<Option<Key>> {
+        let Some(index) = self.index else { return self.lock_next_by_scan(slot) };
+        with_txn(slot, |txn| {
+            while let Some((entry, _)) = txn.scan(&self.rest, false, 1, ReadMode::Latest)?.pop() {
+                if let Some(value) = txn.get(&entry, ReadMode::Share)? {
+                    self.rest.start = after_key(&entry);
+                    return Ok(Some(if index.primary { entry } else { value }));
+                }
+                // The child may only have received another primary key, which can sort before the old one.
+                self.rest.start = self.range.start.clone();
+            }
+            txn.lock_gap(&self.rest.start, GapLockKind::SearchEnd).map(|()| None)
+        })
+    }
+
+    /// Locks only the children. No gap lock is needed, because a new child must lock the parent row.
+    fn lock_next_by_scan(&mut self, slot: &SharedTxnState) -> SqlResult<Option<Key>> {
+        loop {
+            let rows = with_txn(slot, |txn| txn.scan(&self.rest, false, SCAN_BATCH_ROWS, ReadMode::Latest))?;
+            if rows.is_empty() {
+                return Ok(None);
+            }
+            for (key, row) in rows {
+                self.rest.start = after_key(&key);
+                if !self.is_child(&decode_row(self.table, &row)?) {
+                    continue;
+                }
+                let Some(locked) = with_txn(slot, |txn| txn.get(&key, ReadMode::Share))? else {
+                    // As above, the child may have moved to an earlier key.
+                    self.rest.start = self.range.start.clone();
+                    break;
+                };
+                if self.is_child(&decode_row(self.table, &locked)?) {
+                    return Ok(Some(key));
+                }
+            }
+        }
+    }
 }
 
 impl DmlExecutor<'_> {
@@ -185,8 +271,10 @@ impl DmlExecutor<'_> {
             // A rebuild of the parent table gives its rows new keys. This transaction checks only the old
             // key, so it would not conflict with another writer that deletes the parent row under the new
             // key. It must therefore commit before the rebuild begins, or wait until the rebuild has ended.
+            // The same holds for a rebuild that changes the weights, because it validates the children again.
             let moves = parent.state == TableState::ReadOnly
-                && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?;
+                && (parent.has_legacy_weights() && table.depends_on_weights(key, &parent)
+                    || with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?);
             self.check_definition_at_commit(&parent, moves || !parent.has_current_sort_order(index))?;
             let found =
                 with_txn(&self.engine.slot, |txn| has_parent(txn, &parent, index, &values, ReadMode::Share))?;
@@ -248,14 +336,14 @@ impl DmlExecutor<'_> {
                 return Err(row_referenced_error(child));
             }
             let ancestors = [ancestors, &[new.map(|_| table.id)]].concat();
-            self.apply_referential_action(child, action, &before, after.as_deref(), &ancestors)?;
+            self.apply_referential_action((table, child), action, &before, after.as_deref(), &ancestors)?;
         }
         Ok(())
     }
 
     fn apply_referential_action(
         &self,
-        child: &ReferencingForeignKey,
+        (parent, child): (&TableDef, &ReferencingForeignKey),
         action: &str,
         before: &[Value],
         after: Option<&[Value]>,
@@ -268,15 +356,12 @@ impl DmlExecutor<'_> {
             return Err(row_referenced_error(child));
         };
         self.check_definition_at_commit(table, !table.has_current_sort_order(index))?;
-        let children = prefix_range(index_key_prefix(table, index, before));
         if table.is_logged {
-            let key = reference_key(&children.start);
+            let key = reference_key(&index_key_prefix(table, index, before));
             with_txn(&self.engine.slot, |txn| txn.delete(key.clone()).and_then(|()| txn.seal(&key)))?;
         }
-        let mut rest = children.clone();
-        while let Some(row_key) =
-            with_txn(&self.engine.slot, |txn| lock_next_child(txn, index, &children, &mut rest))?
-        {
+        let mut children = ChildSearch::new(child, (index, &columns), parent, before);
+        while let Some(row_key) = children.lock_next(&self.engine.slot)? {
             // InnoDB refuses to update a table twice in one cascade.
             if !is_cascading(action) || ancestors.contains(&Some(table.id)) {
                 return Err(row_referenced_error(child));
@@ -293,8 +378,7 @@ impl DmlExecutor<'_> {
             let Some(row) = row else { continue };
             let old = decode_row(table, &row)?;
             // Locks do not reach other instances, where the row may have moved to another parent.
-            let referenced: Vec<Value> = columns.iter().map(|column| old[*column].clone()).collect();
-            if index_key_prefix(table, index, &referenced) != children.start {
+            if !children.is_child(&old) {
                 continue;
             }
             if action == "CASCADE" && after.is_none() {

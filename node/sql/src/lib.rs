@@ -30,6 +30,7 @@ mod spill;
 mod statement_functions;
 mod stored_programs;
 mod system_variables;
+mod table_damage;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

@@ -37,6 +37,7 @@ use serde::Deserialize;
 use crate::auto_increment::largest_used_value;
 use crate::events::{decode_last_run, last_run_key};
 use crate::session::store::is_local_name;
+use crate::table_damage::TableDamage;
 
 pub(crate) use builtin_routines::is_unsupported_procedure;
 use table_cache::TableDefinitionCache;
@@ -68,6 +69,8 @@ struct CachedCatalogObjects {
     children: Option<HashMap<(String, String), ReferencingForeignKeys>>,
     /// Compiled triggers, by table id and version.
     triggers: HashMap<u64, Arc<Vec<StoredProgram>>>,
+    /// The result of [`TableDamage::find`], by table id and version.
+    damage: HashMap<u64, Option<TableDamage>>,
     accounts: Option<Arc<Accounts>>,
     events: Option<Arc<Vec<EventDef>>>,
     /// Effective privileges, by account and active roles.
@@ -227,6 +230,19 @@ impl SchemaView {
             .load_table_definitions(&all_tables_range())?
             .into_iter()
             .find(|table| table.id == id && table.temporary.is_none() && table.view.is_none()))
+    }
+
+    pub(crate) fn table_damage(&self, table: &TableDef) -> SqlResult<Option<TableDamage>> {
+        if table.temporary.is_some() {
+            return Ok(None);
+        }
+        let (version, stamp) = (self.cache.refresh(), table_version_stamp(table));
+        if let Some(found) = self.cache.cached.read().damage.get(&stamp) {
+            return Ok(found.clone());
+        }
+        let damage = TableDamage::find(&mut *self.begin(ReadFreshness::Local)?, table)?;
+        self.update_cache(version, |cached| _ = cached.damage.insert(stamp, damage.clone()));
+        Ok(damage)
     }
 
     /// Returns the internal catalog name of one of the session's temporary tables.

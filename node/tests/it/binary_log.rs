@@ -59,7 +59,11 @@ impl Dump {
     }
 }
 
-fn read(cluster: &PlaygroundFixture, endpoint: &str, from: &Position) -> Result<Vec<Vec<u8>>, u16> {
+pub(crate) fn read(
+    cluster: &PlaygroundFixture,
+    endpoint: &str,
+    from: &Position,
+) -> Result<Vec<Vec<u8>>, u16> {
     Dump::start(cluster, endpoint, from, false).events()
 }
 

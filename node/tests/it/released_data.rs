@@ -13,11 +13,11 @@ use crate::harness::{
 };
 use crate::prerequisites::are_installed;
 
-const RELEASES: [&str; 4] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53"];
+const RELEASES: [&str; 5] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53", "352d208"];
 /// Builds for which a snapshot file exists.
-const SNAPSHOTS: [&str; 3] = ["70af592", "4134f1c", "b1a5f53"];
+const SNAPSHOTS: [&str; 4] = ["70af592", "4134f1c", "b1a5f53", "352d208"];
 /// Releases whose volume comes with an archive and with a snapshot named `loaded`.
-const WITH_HISTORY: [&str; 2] = ["4134f1c", "b1a5f53"];
+const WITH_HISTORY: [&str; 3] = ["4134f1c", "b1a5f53", "352d208"];
 
 fn file(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
@@ -237,6 +237,65 @@ fn binary_log_can_be_turned_on_for_every_release() {
         let tables = binary_log::shown(&mut client, &start, "Table_map");
         assert!(matches!(&tables[..], [table] if table.ends_with("(kept.many)")), "{release}: {tables:?}");
     }
+}
+
+#[test]
+fn released_binary_log_stays_readable_and_is_continued() {
+    if !are_installed(&["xz"]) {
+        return;
+    }
+    const FILE: &str = "mysql-bin-changelog.000001";
+    let cluster = PlaygroundFixture::from_data_archive(
+        &text_of("stored-with-binary-log.yaml"),
+        &file("352d208.tar.xz"),
+    );
+    let mut client = cluster.connect("cluster");
+    let end = binary_log::position(&mut client);
+    run(&mut client, "CREATE USER cdc");
+    run(&mut client, "GRANT REPLICATION SLAVE ON *.* TO cdc");
+    let next = binary_log::shown(&mut client, &end, "Gtid");
+    let expected = text_of("352d208.events");
+    let expected: Vec<&str> = expected.lines().collect();
+    for endpoint in ["cluster".to_owned(), cluster.replica()] {
+        let events: Vec<(String, u64, String, u64, u32, String)> = cluster
+            .connect(&endpoint)
+            .query(format!("SHOW BINLOG EVENTS IN '{FILE}'"))
+            .expect("the file exists");
+        assert!(events.len() >= expected.len(), "{} events on {endpoint}", events.len());
+        for ((file, start, kind, server, end, info), expected) in events.iter().zip(&expected) {
+            // The expected events have the escapes of the `mysql` client.
+            let info = info.replace('\\', "\\\\").replace('\n', "\\n");
+            assert_eq!(format!("{file}\t{start}\t{kind}\t{server}\t{end}\t{info}"), *expected);
+        }
+    }
+    let sent = binary_log::read(&cluster, "cluster", &(FILE.to_owned(), 4)).expect("the log is sent");
+    // A dump begins with a rotation. Each event's header has its end position.
+    let ends = sent[1..].iter().map(|event| u32::from_le_bytes(event[13..17].try_into().expect("4 bytes")));
+    let expected_ends = expected.iter().map(|line| line.split('\t').nth(4).expect("a column").parse::<u32>());
+    assert!(ends.map(Ok).take(expected.len()).eq(expected_ends));
+    assert!(next[0].ends_with("24043ce2-530e-8000-8000-0000000029fb:73'"), "{next:?}");
+}
+
+#[test]
+fn tables_left_in_need_of_repair_are_in_the_status_until_they_are_repaired() {
+    if !are_installed(&["xz"]) {
+        return;
+    }
+    let cluster =
+        PlaygroundFixture::from_snapshot(&text_of("stored.yaml"), &file("352d208-mixed.snapshot.xz"));
+    let status = cluster.wait_for("a warning", |status| status["table_warnings"].is_array());
+    assert_eq!(status["health"]["state"], "degraded");
+    let warning = "Table 'app.menu' needs repair.";
+    assert!(cluster.playground(&["status"]).contains(warning));
+    assert!(cluster.http(&cluster.writer(), "/v1/status").contains(warning));
+    let mut client = cluster.connect("cluster");
+    run(&mut client, "DELETE FROM menu WHERE emoji = '🍣'");
+    run(&mut client, "ALTER TABLE menu FORCE");
+    assert_eq!(
+        query_value(&mut client, "SELECT SUM(reactions.id) FROM menu JOIN reactions USING (emoji)"),
+        2 + 3
+    );
+    cluster.wait_for("no warning", |status| status["health"]["state"] == "healthy");
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod protection;
 mod ready_gates;
 pub(crate) mod setup;
 mod snapshots;
+mod tables;
 mod volumes;
 mod writes;
 
@@ -174,6 +175,7 @@ fn feature_conditions(
         backup::condition(desired, observed),
         snapshots::condition(desired, observed, outcome),
         parameters::warning_condition(desired, observed),
+        tables::warning_condition(observed),
     ];
     let finish =
         |draft: ConditionDraft| draft.into_condition(&observed.status, observed.generation, observed.now);
@@ -532,6 +534,7 @@ pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterSt
     blockers::emit_events(old, new, &mut emit);
     name_conflicts::emit_events(old, new, &mut emit);
     parameters::emit_events(old, new, &mut emit);
+    tables::emit_events(old, new, &mut emit);
     protection::emit_events(old, new, &mut emit);
     if let (false, true) = changed(ConditionType::Ready) {
         let text = format!(

@@ -87,6 +87,7 @@ fn format_status(cluster: &AuroraCluster) -> String {
         ("bootstrap", with_reason(ConditionReason::Beginning).filter(is_new)),
         ("archive", with_reason(ConditionReason::ArchiveTrouble)),
         ("warning", true_condition("ParametersIneffective")),
+        ("warning", true_condition("TablesNeedRepair")),
     ];
     lines.extend(
         notices.iter().filter_map(|(label, one)| Some(format!("  {label}: {}", one.as_ref()?.message))),

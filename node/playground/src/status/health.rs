@@ -14,7 +14,7 @@ use crate::data_dir::DataDir;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum HealthState {
     Healthy,
-    /// The cluster accepts writes, but a node is down or unreachable.
+    /// The cluster accepts writes, but a node is down or unreachable, or a table needs repair.
     Degraded,
     /// The cluster accepts no writes, or none through its cluster endpoint.
     Unavailable,
@@ -88,6 +88,9 @@ impl StatusReport {
         problems.extend(rejecting.map(|node| format!(" {} rejects writes.", node.name)));
         let archive = self.archive.iter().filter(|archive| archive.state != ProcessState::Ready);
         problems.extend(archive.map(|archive| format!(" {} is not ready.", archive.name)));
+        if !self.table_warnings.is_empty() {
+            problems.push(" Some tables need repair.".to_owned());
+        }
         let are_nodes_ready = match self.is_auto_paused() {
             true => self.ready_storage_nodes() == self.storage.len(),
             false => self.unready_processes().is_empty(),

@@ -138,6 +138,7 @@ impl Supervisor {
             auto_pause: self.auto_pause_report(),
             archive: self.archiver.as_ref().map(ArchiverProcess::report),
             ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
+            table_warnings: self.table_warnings(),
             targets: (mode == ClusterMode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
         };
         report.custom_endpoints.extend(
@@ -175,6 +176,21 @@ impl Supervisor {
             }
         }
         report
+    }
+
+    /// Returns the writers' warnings about tables, each of them once.
+    fn table_warnings(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for node_process in &self.setup.processes {
+            let status = node_process.running().and_then(|running| running.status.as_ref());
+            let Some(NodeStatus::Instance(status)) = status else { continue };
+            for warning in &status.table_warnings {
+                if !all.contains(warning) {
+                    all.push(warning.clone());
+                }
+            }
+        }
+        all
     }
 
     /// Returns the endpoints' DNS names and addresses, in display order.

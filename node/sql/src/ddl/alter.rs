@@ -18,6 +18,7 @@ use node_sql_types::types::ColumnType;
 use super::DdlExecutor;
 use super::alter_algorithm::AlterAlgorithm;
 use super::altered_definition::{apply_alter_actions, is_column_replaced};
+use super::collation_weights::check_weights_before_publishing;
 use super::foreign_keys::{check_cascades, references_table};
 use super::partitions::{delete_partition_rows, deleted_rows_condition, needs_row_validation};
 use crate::auto_increment;
@@ -27,8 +28,9 @@ use crate::dml::current_time;
 /// The actions of an ALTER TABLE, grouped by how they are executed.
 #[derive(Default)]
 pub(super) struct AlterRequest<'a> {
-    /// Whether only the storage format changes, so that no session setting may affect the table.
-    is_upgrade: bool,
+    /// For an upgrade, all tables that it rebuilds. Only their storage format changes, so no session setting may
+    /// affect them.
+    upgraded: &'a [TableName],
     /// Actions that only affect the table's own definition.
     parts: Vec<&'a AlterAction>,
     keys: Vec<&'a ForeignKey>,
@@ -49,6 +51,9 @@ impl<'a> AlterRequest<'a> {
             }
         }
         request
+    }
+    fn is_upgrade(&self) -> bool {
+        !self.upgraded.is_empty()
     }
     fn adds_index(&self) -> bool {
         self.parts.iter().any(|action| matches!(action, AlterAction::AddIndex(_)))
@@ -105,8 +110,9 @@ impl<'s, 'a> AlterSteps<'s, 'a> {
         if new.id == old.id {
             executor.catalog_session().build_added_indexes(old, new)?;
         } else {
+            executor.check_children_keep_parents(old, new)?;
             let mut target = new.clone();
-            if request.is_upgrade {
+            if request.is_upgrade() {
                 // An earlier release has accepted the rows, even if a constraint's expression now has another result.
                 target.checks.clear();
             }
@@ -201,6 +207,7 @@ impl DdlExecutor<'_> {
         if table.view.is_some() {
             return Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE"));
         }
+        let table = self.upgrade_linked_tables(table, actions)?;
         let request = AlterRequest::from_actions(actions);
         let draft = apply_alter_actions(&table, &request.parts)?;
         self.validate_request(&table, &draft, &request)?;
@@ -218,7 +225,8 @@ impl DdlExecutor<'_> {
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
         let steps = AlterSteps::new(self, std::slice::from_ref(name), &request);
         let copying = needs_rebuild.then_some(zeros);
-        let rows = AlterSteps { validated_stamp: Some(planned_stamp), copying, ..steps }.run()?;
+        let rows =
+            AlterSteps { validated_stamp: Some(table_version_stamp(&table)), copying, ..steps }.run()?;
         if request.adds_index() {
             self.warn_duplicate_indexes(&table.indexes, &draft);
         }
@@ -228,7 +236,7 @@ impl DdlExecutor<'_> {
 
     /// Rebuilds tables in this release's storage format, all or none of them.
     pub(super) fn rebuild_tables(&mut self, names: &[TableName]) -> SqlResult<()> {
-        AlterSteps::new(self, names, &AlterRequest { is_upgrade: true, ..AlterRequest::default() })
+        AlterSteps::new(self, names, &AlterRequest { upgraded: names, ..AlterRequest::default() })
             .run()
             .map(drop)
     }
@@ -306,15 +314,11 @@ impl DdlExecutor<'_> {
         }
         // A rebuild must not fail during an upgrade, so it keeps the old options until the upgrade has ended.
         let rebuilds_all =
-            copies && !request.is_upgrade && self.host.all_instances_support_format(TOKENIZER_OPTIONS)?;
+            copies && !request.is_upgrade() && self.host.all_instances_support_format(TOKENIZER_OPTIONS)?;
         self.record_tokenizer_options(&mut new, |index| {
             rebuilds_all || old.indexes.iter().all(|other| other.id != index.id)
         });
-        if copies || !old.indexes_unicode_text() && !old.needs_index_rebuild() {
-            new.select_collation_version(self.supports_unicode_weights()?);
-        } else {
-            new.apply_collation_version();
-        }
+        self.choose_weights(txn, (Some(old), &mut new), copies, request.upgraded)?;
         if new.format_version() > old.format_version() {
             self.require_format_support(new.format_version())?;
         }
@@ -368,6 +372,7 @@ impl DdlExecutor<'_> {
         for key in &request.keys {
             self.register_with_parent_table(txn, new, key)?;
         }
+        check_weights_before_publishing(txn, old, new, request.upgraded)?;
         if let Some(to) = request.name.filter(|to| **to != TableName::from_table(old)) {
             let named = new.clone();
             self.assign_table_name(txn, new, to)?;

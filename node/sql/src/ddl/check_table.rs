@@ -1,7 +1,8 @@
 //! CHECK TABLE: verifies that a table's rows match its definition and that its indexes match its rows.
 //!
 //! The check reads one snapshot and takes no locks. For each kind of problem it reports the first affected
-//! row and the total count.
+//! row and the total count. It also reports what an earlier release has left: old collation weights, and live keys
+//! that are scheduled for deletion.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +19,13 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
+use super::collation_weights::text_links;
+use super::upgrade::LEGACY_WEIGHTS_WARNING;
 use super::{DdlExecutor, decode_table_definition};
 use crate::dml::row_in_time_zone;
 use crate::foreign_keys::{find_supporting_index, has_parent};
 use crate::row_expressions::RowExpressions;
+use crate::table_damage::TableDamage;
 
 /// Number of keys read per scan.
 const BATCH: usize = 256;
@@ -46,8 +50,30 @@ impl CheckTableFindings {
 /// The result of CHECK TABLE for one table.
 pub(crate) struct CheckTableReport {
     pub(crate) corruption: Vec<String>,
-    /// Rows without a parent row. These are not corruption, because `foreign_key_checks = 0` allows them.
-    pub(crate) orphans: Vec<String>,
+    /// Problems that are not corruption: old weights, and rows without a parent row, which `foreign_key_checks = 0`
+    /// allows.
+    pub(crate) warnings: Vec<String>,
+    /// If a foreign key links the table to one with other weights, the one of them that must be rebuilt.
+    pub(crate) needs_rebuild: Option<TableName>,
+}
+
+impl CheckTableReport {
+    /// Starts a report with the problems that the catalog shows.
+    fn from_catalog(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<Self> {
+        let corruption = TableDamage::find(txn, table)?.iter().map(TableDamage::describe).collect();
+        let mut report = Self { corruption, warnings: Vec::new(), needs_rebuild: None };
+        if table.has_legacy_weights() {
+            report.warnings.push(LEGACY_WEIGHTS_WARNING.to_owned());
+        }
+        for link in text_links(txn, table, ReadMode::Snapshot)?.iter().filter(|link| link.is_mixed(table)) {
+            report.warnings.push(format!(
+                "Foreign key '{}' links it to table '{}.{}', which has other collation weights",
+                link.key.name, link.other.database, link.other.name
+            ));
+            report.needs_rebuild = Some(TableName::from_table(link.legacy_side(table)));
+        }
+        Ok(report)
+    }
 }
 
 impl DdlExecutor<'_> {
@@ -61,6 +87,7 @@ impl DdlExecutor<'_> {
             txn.get(&table_key(&name.database, &name.table), ReadMode::Snapshot)?,
             name,
         )?);
+        let mut report = CheckTableReport::from_catalog(txn, &table)?;
         let rules = RowExpressions::for_table(&table, self.engine, self.catalog)?;
         let comparable = comparable_generated_columns(&table)?;
         // Skip indexes in an older release's sort order; they are not used until they are rebuilt.
@@ -97,21 +124,22 @@ impl DdlExecutor<'_> {
                 }
             }
         }
-        let mut corruption: Vec<String> = findings.messages().collect();
+        report.corruption.extend(findings.messages());
+        report.warnings.extend(orphans.messages());
         for (index, expected) in indexes {
             let (mut rest, mut stored) = (Some(index_range(table.id, index.id)), 0);
             while let Some(entries) = self.next_batch(txn, &mut rest)? {
                 stored += entries.len() as u64;
             }
             if stored > expected {
-                corruption.push(format!(
+                report.corruption.push(format!(
                     "Index '{}' has entries that belong to no row: {}",
                     index.name,
                     stored - expected
                 ));
             }
         }
-        Ok(CheckTableReport { corruption, orphans: orphans.messages().collect() })
+        Ok(report)
     }
 
     fn next_batch(
@@ -264,7 +292,7 @@ fn resolve_foreign_keys(txn: &mut dyn StoreTxn, child: &TableDef) -> SqlResult<V
 }
 
 /// Formats the row's primary key, or its first columns, for a message.
-fn describe_row(table: &TableDef, row: &[Value]) -> String {
+pub(super) fn describe_row(table: &TableDef, row: &[Value]) -> String {
     const COLUMNS_MAX: usize = 4;
     const CHARACTERS_MAX: usize = 40;
     let columns = table.primary().map_or_else(|| (0..row.len()).collect(), |primary| primary.columns.clone());

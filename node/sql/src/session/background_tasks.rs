@@ -17,6 +17,8 @@ pub(super) struct BackgroundTasks {
     pub(super) statistics: StatisticsUpdater,
     /// The writer term in which this instance has last turned the binary log on or off, and which.
     pub(super) applied_log_request: Mutex<Option<(u64, bool)>>,
+    /// A message for each table that needs a user's repair.
+    pub(super) table_warnings: Mutex<Vec<String>>,
     pub(super) is_stopping: AtomicBool,
 }
 

@@ -4,6 +4,7 @@ mod check_table;
 mod concurrent_changes;
 mod crashes;
 mod definitions;
+mod earlier_releases;
 mod format_versions;
 mod partitions;
 mod replica_temporary_tables;

@@ -166,6 +166,9 @@ impl Collation {
     pub fn set_legacy_weights(&mut self, legacy: bool) {
         self.legacy_weights = legacy;
     }
+    pub fn has_legacy_weights(self) -> bool {
+        self.legacy_weights && self.has_unicode_weights()
+    }
     pub fn has_unicode_weights(self) -> bool {
         UnicodeCollation::by_id(self.info.id).is_some()
     }

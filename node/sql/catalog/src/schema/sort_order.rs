@@ -5,10 +5,13 @@
 //! | 0 to 2 | No longer implemented, for some collations | Reads avoid those indexes, and writes wait. |
 //! | 3 | Approximate | The table's columns compare as they did, so it can be shared with an earlier release. |
 //! | 4 | Unicode's | |
+//!
+//! Two columns of one collation can therefore disagree on which strings are equal. A comparison between them uses the
+//! old weights, and a foreign key uses those of its parent table.
 
 use node_sql_types::collation::Collation;
 
-use crate::catalog::{IndexDef, TableDef};
+use crate::catalog::{ForeignKey, IndexDef, TableDef, column_ordinals};
 
 /// The current version, which is incremented whenever a collation changes how it orders characters.
 pub const COLLATION_VERSION: u8 = 4;
@@ -39,10 +42,16 @@ impl TableDef {
     pub fn has_legacy_weights(&self) -> bool {
         self.collation_version < COLLATION_VERSION && self.indexes_unicode_text()
     }
+    /// Returns whether the weights decide which rows of `parent` one of this table's foreign keys refers to.
+    pub fn depends_on_weights(&self, key: &ForeignKey, parent: &TableDef) -> bool {
+        let has_weights =
+            |at: usize| self.columns[at].ty.collation().is_some_and(Collation::has_unicode_weights);
+        parent.indexes_unicode_text() && column_ordinals(self, &key.columns).into_iter().any(has_weights)
+    }
     /// Selects the version for indexes that are about to be built. Earlier releases can still read a table that
     /// does not need the current one.
-    pub fn select_collation_version(&mut self, all_instances_support_current: bool) {
-        let is_current = all_instances_support_current && self.indexes_unicode_text();
+    pub fn select_collation_version(&mut self, allows_current: bool) {
+        let is_current = allows_current && self.indexes_unicode_text();
         self.collation_version = if is_current { COLLATION_VERSION } else { LEGACY_VERSION };
         self.apply_collation_version();
     }

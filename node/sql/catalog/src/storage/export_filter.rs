@@ -15,7 +15,7 @@ use crate::catalog::TableDef;
 use crate::storage::catalog_rows::{
     KeysPendingDeletion, all_tables_range, decode, forwarding_endpoint_key, pending_deletions_range,
 };
-use crate::storage::encoding::{ROW_INDEX, strip_dropped_columns};
+use crate::storage::encoding::{ROW_INDEX, index_prefix, strip_dropped_columns};
 use crate::storage::row_store::KeyRange;
 
 /// Removes the data of dropped tables, indexes and columns from a snapshot export. Rows must arrive in key
@@ -38,7 +38,11 @@ impl DroppedDataFilter {
     pub fn filter(&mut self, key: &[u8], value: Bytes) -> SqlResult<Option<Bytes>> {
         let &[a, b, c, d, e, ref rest @ ..] = key else { return Ok(Some(value)) };
         self.dead.add(key);
-        if key.starts_with(&MARKER_PREFIX) || self.dead.contains(key) {
+        if let Some(prefix) = key.strip_prefix(&MARKER_PREFIX) {
+            // A marker over live keys is the only sign that an earlier release has damaged the table.
+            return Ok(self.is_live(prefix).then_some(value));
+        }
+        if self.dead.contains(key) {
             return Ok(None);
         }
         // The binary log has deleted rows too, and a restored cluster starts a new one.
@@ -60,6 +64,14 @@ impl DroppedDataFilter {
             _ if self.dropped.contains(&(id, None)) || self.dropped.contains(&(id, Some(index))) => Ok(None),
             _ => Ok(Some(value)),
         }
+    }
+
+    /// Returns whether `prefix` is that of an existing table or index.
+    fn is_live(&self, prefix: &[u8]) -> bool {
+        let Some((id, index)) = prefix.split_first_chunk() else { return false };
+        self.tables.get(&u32::from_be_bytes(*id)).is_some_and(|table| {
+            index.is_empty() || table.indexes.iter().any(|one| index_prefix(table.id, one.id) == prefix)
+        })
     }
 
     fn read_catalog(&mut self, key: &[u8], value: &[u8]) -> SqlResult<()> {
@@ -88,7 +100,6 @@ fn contains(range: &KeyRange, key: &[u8]) -> bool {
 mod tests {
     use super::*;
     use crate::storage::catalog_rows::{encode, pending_deletion_key};
-    use crate::storage::encoding::index_prefix;
 
     #[test]
     fn filter_drops_garbage_keys_and_keeps_unknown_keys() {

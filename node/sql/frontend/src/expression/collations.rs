@@ -57,7 +57,11 @@ impl DerivedCollation {
             }
         } else if self.coercibility != other.coercibility {
             if self.coercibility < other.coercibility { self } else { other }
-        } else if self.collation == other.collation || self.coercibility == Coercibility::Sysconst {
+        } else if self.collation == other.collation {
+            // The old weights win on either side, because a unique index with them can hold values that the current
+            // ones cannot tell apart.
+            if other.collation.has_legacy_weights() { other } else { self }
+        } else if self.coercibility == Coercibility::Sysconst {
             self
         } else if self.coercibility == Coercibility::Explicit {
             return None;

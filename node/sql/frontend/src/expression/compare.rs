@@ -302,7 +302,7 @@ impl Binder<'_> {
         }
         let collation = self.require_common_collation(all, operation, true)?;
         let lowest = all.iter().filter(|b| has_class(b, TypeClass::Text)).map(|text| text.coercibility).min();
-        let other = first.collation().is_some_and(|own| own != collation);
+        let other = first.collation().is_some_and(|own| own != collation || own.rule() != collation.rule());
         let Some(lowest) = lowest.filter(|coercibility| {
             has_class(first, TypeClass::Text) && (other || *coercibility == Coercibility::Explicit)
         }) else {

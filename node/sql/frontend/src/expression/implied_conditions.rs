@@ -63,7 +63,9 @@ impl Binder<'_> {
                     && !value.has_extended_scale()
                     && self.reads_only_tables(expr, source..source + 1);
                 // The column keeps its type when ALTER TABLE changes those that the expression reads.
-                let kind = |ty: &ColumnType| (ty.storage_class(), ty.decimals(), ty.collation());
+                let kind = |ty: &ColumnType| {
+                    (ty.storage_class(), ty.decimals(), ty.collation().map(|it| (it, it.rule())))
+                };
                 Some(scope.tables[source].column(*position))
                     .filter(|column| is_usable && kind(&column.ty) == kind(&value.ty))
             },
@@ -99,7 +101,10 @@ impl Binder<'_> {
             (ColumnType::Int { .. }, ColumnType::Int { .. }) | (ColumnType::Date, ColumnType::Date) => true,
             (stored, ColumnType::VarChar { collation, .. } | ColumnType::Text { collation, .. }) => {
                 is_unicode_varchar(stored)
-                    && (stored.collation() == Some(*collation) || collation.info().name.ends_with("_bin"))
+                    && (stored
+                        .collation()
+                        .is_some_and(|own| own == *collation && own.rule() == collation.rule())
+                        || collation.info().name.ends_with("_bin"))
             }
             _ => false,
         };

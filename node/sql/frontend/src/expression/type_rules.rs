@@ -199,7 +199,14 @@ impl Binder<'_> {
         let Some(first) = typed.first() else { return ColumnType::Null };
         // ENUM and SET values become strings, even if all have the same type.
         if typed.iter().all(|b| b.ty == first.ty) && !is_enum_or_set(&first.ty) {
-            return without_zerofill(first.ty.clone());
+            let mut ty = without_zerofill(first.ty.clone());
+            // Equal types can still differ in their weights.
+            let has_legacy_weights =
+                typed.iter().filter_map(|b| b.collation()).any(Collation::has_legacy_weights);
+            if let Some(collation) = ty.collation_mut().filter(|_| has_legacy_weights) {
+                *collation = self.common_collation(&typed);
+            }
+            return ty;
         }
         let classes: Vec<TypeClass> = typed.iter().map(|b| type_class(&b.ty)).collect();
         if classes.iter().all(|c| *c == TypeClass::Int) {

@@ -67,7 +67,8 @@ fn is_inner_join(from: &TableRef) -> bool {
 }
 
 fn is_same_key_type(one: &ColumnType, other: &ColumnType) -> bool {
-    one == other || matches!((one, other), (ColumnType::Int { .. }, ColumnType::Int { .. }))
+    one == other && one.sqlite_collation() == other.sqlite_collation()
+        || matches!((one, other), (ColumnType::Int { .. }, ColumnType::Int { .. }))
 }
 
 impl Binder<'_> {

@@ -55,7 +55,8 @@ impl Binder<'_> {
                         let column = self.column_expr_at(key);
                         // Strings that are equal in the column's collation may differ in another one.
                         if column.collation().is_none_or(|own| {
-                            value.collation().is_some() && own == self.common_collation(&[&column, &value])
+                            let common = self.common_collation(&[&column, &value]);
+                            value.collation().is_some() && own == common && own.rule() == common.rule()
                         }) {
                             found.push(self.build_equality(key, &value)?);
                         }
@@ -105,7 +106,7 @@ impl Binder<'_> {
     fn is_equality_transitive(&self, one: ColumnRef, other: ColumnRef) -> bool {
         let (one, other) = (self.column_expr_at(one).ty, self.column_expr_at(other).ty);
         let number = |ty: &ColumnType| matches!(ty, ColumnType::Int { .. });
-        number(&one) && number(&other) || one == other
+        number(&one) && number(&other) || one == other && one.sqlite_collation() == other.sqlite_collation()
     }
 
     /// Returns whether the expression is a deterministic function of at least one column. Constants are

@@ -316,7 +316,9 @@ impl Binder<'_> {
             let mut form = value.coerce_to(ty);
             let from = type_class(&column.ty);
             same &= form == value.sql() && (from == type_class(ty) || from == TypeClass::Null);
-            same &= from != TypeClass::Text || column.ty.collation() == ty.collation();
+            same &= from != TypeClass::Text
+                || column.ty.collation() == ty.collation()
+                    && column.ty.sqlite_collation() == ty.sqlite_collation();
             if let (ColumnType::Decimal { scale: u8::MAX, .. }, TypeClass::Text) =
                 (&column.ty, type_class(ty))
             {
