@@ -469,6 +469,14 @@ impl Catalog for SchemaView {
         Ok(rights)
     }
 
+    fn routine_definition(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Routine>> {
+        if let Some(builtin) = builtin_routines::routine(database, name, function) {
+            return Ok(Some(builtin.routine.clone()));
+        }
+        self.has_used_stored_objects.store(true, Ordering::Relaxed);
+        self.load(&routine_key(database, name, function))
+    }
+
     fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<CompiledRoutine>>> {
         if let Some(builtin_routines) = builtin_routines::routine(database, name, function) {
             return Ok(Some(builtin_routines));

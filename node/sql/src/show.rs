@@ -398,9 +398,8 @@ fn show_create_routine(
     catalog: &dyn Catalog,
     viewer: &MetadataVisibility,
 ) -> SqlResult<Vec<Value>> {
-    let found = catalog.routine(database, name, kind == "FUNCTION")?;
-    let found = found.ok_or_else(|| SqlError::does_not_exist(kind, name))?;
-    let routine = &found.routine;
+    let found = catalog.routine_definition(database, name, kind == "FUNCTION")?;
+    let routine = &found.ok_or_else(|| SqlError::does_not_exist(kind, name))?;
     let parameter = |it: &RoutineParameter| {
         let mode = match it.mode {
             _ if routine.returns.is_some() => "",

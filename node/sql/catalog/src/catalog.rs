@@ -728,7 +728,9 @@ pub trait Catalog {
         account: &AccountName,
         roles: &[AccountName],
     ) -> SqlResult<Arc<EffectivePrivileges>>;
-    /// Looks up a stored procedure or function.
+    /// Looks up a stored procedure or function without parsing its body, which a later engine version may reject.
+    fn routine_definition(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Routine>>;
+    /// Looks up and compiles a stored procedure or function.
     fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<CompiledRoutine>>>;
     /// Returns the routines visible to the session, sorted by database and name.
     fn routines(&self) -> SqlResult<Vec<Routine>>;

@@ -81,9 +81,9 @@ pub(super) fn view_usage_rows(
         for (database, name) in if of_functions { functions } else { tables } {
             let visible_name = match of_functions {
                 true => catalog
-                    .routine(&database, &name, true)?
-                    .filter(|found| viewer.privileges.can_see_routine(&viewer.account, &found.routine))
-                    .map(|found| found.routine.name.clone()),
+                    .routine_definition(&database, &name, true)?
+                    .filter(|found| viewer.privileges.can_see_routine(&viewer.account, found))
+                    .map(|found| found.name),
                 false => catalog
                     .table(&database, &name)?
                     .filter(|_| {

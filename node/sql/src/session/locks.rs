@@ -293,7 +293,12 @@ impl Session {
             dependencies.extend(read.statement.used_tables().into_iter().map(|(table, _)| (table, write)));
         }
         if write {
-            for program in view.triggers(table)?.iter() {
+            // A trigger that no longer parses fails when it runs, and must be droppable under LOCK TABLES.
+            let triggers = match view.triggers(table) {
+                Err(error) if error.code == 1064 => Arc::default(),
+                triggers => triggers?,
+            };
+            for program in triggers.iter() {
                 for piece in program.sql_fragments() {
                     let translated = with_translate_context(&self.context, view, |ctx| {
                         translate_program_statement(

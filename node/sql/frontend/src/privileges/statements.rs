@@ -264,10 +264,10 @@ impl Binder<'_> {
             Ddl::AlterRoutine { database, name, function, .. }
             | Ddl::DropRoutine { database, name, function, .. } => {
                 principal.require_on_routine(Privileges::ALTER_ROUTINE, database, name, *function)?;
-                let found = self.ctx.catalog.routine(database, name, *function)?;
+                let found = self.ctx.catalog.routine_definition(database, name, *function)?;
                 self.authorize_definer_object_change(
                     principal,
-                    found.as_ref().map(|found| found.routine.definer.as_str()),
+                    found.as_ref().map(|found| found.definer.as_str()),
                 )
             }
             Ddl::DropTrigger { database, name, .. } => match self.find_trigger_table(database, name)? {
@@ -367,12 +367,8 @@ impl Binder<'_> {
             Show::CreateProgram { kind, database, name } => {
                 // An account that may see the routine but not its definition gets a result without the
                 // routine's body.
-                match self.ctx.catalog.routine(database, name, *kind == "FUNCTION")? {
-                    Some(found)
-                        if principal.privileges.can_see_routine(&principal.account, &found.routine) =>
-                    {
-                        Ok(())
-                    }
+                match self.ctx.catalog.routine_definition(database, name, *kind == "FUNCTION")? {
+                    Some(found) if principal.privileges.can_see_routine(&principal.account, &found) => Ok(()),
                     Some(_) | None => Err(SqlError::does_not_exist(kind, name)),
                 }
             }

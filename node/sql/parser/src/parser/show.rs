@@ -126,7 +126,7 @@ impl Parser<'_> {
             }
             "MASTER" | "BINARY" if self.skip_word("LOGS") => log(ShowBinaryLog::Files),
             "MASTER" if self.skip_word("STATUS") => log(ShowBinaryLog::Status),
-            "BINARY" if self.skip_word("LOG STATUS") => log(ShowBinaryLog::Status),
+            "BINARY" if self.is_8_4() && self.skip_word("LOG STATUS") => log(ShowBinaryLog::Status),
             kind @ ("SLAVE" | "REPLICA") if self.skip_word("STATUS") => {
                 empty(if kind == "SLAVE" { SLAVE_STATUS } else { REPLICA_STATUS }, client)
             }

@@ -16,6 +16,7 @@ fn each_version_has_its_own_syntax_and_variables() {
     for (sql, expected) in [
         ("CREATE TABLE t (a INT)", [0, 0]),
         ("SHOW MASTER STATUS", [0, 1064]),
+        ("SHOW BINARY LOG STATUS", [1064, 0]),
         ("SHOW SLAVE STATUS", [0, 1064]),
         ("RESET SLAVE", [0, 1064]),
         ("FLUSH HOSTS", [0, 1064]),
@@ -54,6 +55,34 @@ fn foreign_keys_need_a_unique_key() {
         ("SET restrict_fk_on_non_standard_key = ON; ALTER TABLE early ADD b INT", 0),
     ] {
         assert_eq!(code(&mut client, sql), expected, "{sql}");
+    }
+}
+
+#[test]
+fn objects_that_no_longer_parse_can_be_shown_and_dropped() {
+    let old = TestServer::new();
+    let mut client = old.client();
+    for sql in [
+        "CREATE TABLE t (manual INT)",
+        "CREATE PROCEDURE p() SELECT manual FROM t",
+        "CREATE FUNCTION f(manual INT) RETURNS INT RETURN manual",
+        "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW DO (SELECT 1 AS manual)",
+        "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM t WHERE manual",
+        "CREATE VIEW v AS SELECT f(manual) AS manual FROM t",
+    ] {
+        client.run(sql);
+    }
+    let mut client = upgrade(&old).client();
+    assert_eq!(code(&mut client, "CALL p()"), 1064);
+    assert_eq!(client.rows("SELECT specific_name FROM information_schema.view_routine_usage"), "f");
+    client.run("ALTER PROCEDURE p COMMENT 'broken'; ALTER EVENT e COMMENT 'broken'; SHOW TABLE STATUS; SHOW TRIGGERS");
+    for object in ["VIEW v", "PROCEDURE p", "FUNCTION f", "EVENT e", "TRIGGER g"] {
+        assert!(client.rows(&format!("SHOW CREATE {object}")).contains("manual"), "{object}");
+        if object == "TRIGGER g" {
+            client.run("LOCK TABLES t WRITE");
+        }
+        client.run(&format!("DROP {object}"));
+        assert_ne!(code(&mut client, &format!("SHOW CREATE {object}")), 0, "{object}");
     }
 }
 
