@@ -278,6 +278,7 @@ class Debezium(RestartedReader):
 
     def follow(self) -> None:
         command = ["java", "-Dfile.encoding=UTF-8", "-XX:TieredStopAtLevel=1", "-cp", f"{self.cache}/debezium/*"]
+        command += ["-Dorg.slf4j.simpleLogger.logFile=System.err"]
         command += [f"{ROOT}/examples/debezium/Changes.java", f"database.port={self.source.port}"]
         command += ["bigint.unsigned.handling.mode=precise"]
         environment = os.environ | {"MYSQL_PWD": self.source.password}

@@ -3,6 +3,8 @@ import io.debezium.engine.format.Json;
 import java.io.IOException;
 import java.io.StringReader;
 import java.util.Properties;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 
 /** Prints each row of the database `app`, and then each change, as JSON. Arguments are properties, as NAME=VALUE. */
 public class Changes {
@@ -27,13 +29,25 @@ public class Changes {
   """;
 
   public static void main(String[] arguments) throws IOException {
+    System.getProperties().putIfAbsent("org.slf4j.simpleLogger.logFile", "debezium.log");
+    // The binary log client has its own logger, which prints every connection.
+    Logger.getLogger("").setLevel(Level.WARNING);
     Properties properties = new Properties();
     properties.load(new StringReader(DEFAULTS + String.join("\n", arguments)));
     properties.setProperty("database.password", System.getenv("MYSQL_PWD"));
     DebeziumEngine.create(Json.class)
       .using(properties)
       .notifying(change -> System.out.println(change.value()))
+      .using(Changes::exitOnFailure)
       .build()
       .run();
+  }
+
+  private static void exitOnFailure(boolean success, String message, Throwable error) {
+    if (!success) {
+      System.err.println("Debezium has stopped: " + (error == null ? message : error.getMessage()));
+      System.err.println("See debezium.log. To start again with a new snapshot, delete offsets.dat and schema-history.dat.");
+      Runtime.getRuntime().halt(1);
+    }
   }
 }
