@@ -16,25 +16,39 @@ const FLAGS: u8 = 0;
 const SQL_MODE: u8 = 1;
 const CHARSETS: u8 = 4;
 const TIME_ZONE: u8 = 5;
+const LOCALE: u8 = 7;
 const INVOKER: u8 = 11;
 const UPDATED_DATABASES: u8 = 12;
 const MICROSECONDS: u8 = 13;
 const EXPLICIT_TIMESTAMP_DEFAULTS: u8 = 16;
 const UTF8MB4_COLLATION: u8 = 18;
+const REQUIRES_PRIMARY_KEY: u8 = 19;
 /// The count of updated databases that makes a replica apply the statement alone.
 const ANY_DATABASE: u8 = 254;
+/// The values of `lc_time_names`, in the order of their numbers.
+const LOCALES: &str = "\
+    en_US en_GB ja_JP sv_SE de_DE fr_FR ar_AE ar_BH ar_JO ar_SA ar_SY be_BY bg_BG ca_ES cs_CZ da_DK de_AT \
+    es_ES et_EE eu_ES fi_FI fo_FO gl_ES gu_IN he_IL hi_IN hr_HR hu_HU id_ID is_IS it_CH ko_KR lt_LT lv_LV \
+    mk_MK mn_MN ms_MY nb_NO nl_NL pl_PL pt_BR pt_PT ro_RO ru_RU ru_UA sk_SK sl_SI sq_AL sr_RS ta_IN te_IN \
+    th_TH tr_TR uk_UA ur_PK vi_VN zh_CN zh_TW ar_DZ ar_EG ar_IN ar_IQ ar_KW ar_LB ar_LY ar_MA ar_OM ar_QA \
+    ar_SD ar_TN ar_YE de_BE de_CH de_LU en_AU en_CA en_IN en_NZ en_PH en_ZA en_ZW es_AR es_BO es_CL es_CO \
+    es_CR es_DO es_EC es_GT es_HN es_MX es_NI es_PA es_PE es_PR es_PY es_SV es_US es_UY es_VE fr_BE fr_CA \
+    fr_CH fr_LU it_IT nl_BE no_NO sv_FI zh_HK el_GR rm_CH";
 
 #[derive(Clone, Debug, Default)]
 pub struct QueryEvent {
-    /// The statement in UTF-8, apart from its binary strings.
+    /// The statement in the character set of `client_collation`, apart from its binary strings.
     pub text: Vec<u8>,
     pub database: String,
     /// Whether the statement creates, alters or drops `database` instead of running in it.
     pub defines_database: bool,
     pub sql_mode: SqlMode,
+    pub client_collation: Collation,
     pub connection_collation: Collation,
     pub server_collation: Collation,
     pub time_zone: String,
+    /// The value of `lc_time_names`.
+    pub locale: String,
     /// The user and host of CURRENT_USER().
     pub invoker: [String; 2],
     pub checks_foreign_keys: bool,
@@ -51,11 +65,15 @@ impl QueryEvent {
         status.push(SQL_MODE);
         status.put_u64_le(self.sql_mode.mysql_bits());
         status.push(CHARSETS);
-        for id in [utf8mb4, self.connection_collation.info().id, self.server_collation.info().id] {
-            status.put_u16_le(id);
+        for collation in [self.client_collation, self.connection_collation, self.server_collation] {
+            status.put_u16_le(collation.info().id);
         }
         status.push(TIME_ZONE);
         put_text(&mut status, &self.time_zone);
+        if let Some(number @ 1..) = LOCALES.split(' ').position(|name| name == self.locale) {
+            status.push(LOCALE);
+            status.put_u16_le(number as u16);
+        }
         status.push(INVOKER);
         self.invoker.iter().for_each(|part| put_text(&mut status, part));
         status.extend([UPDATED_DATABASES, ANY_DATABASE, MICROSECONDS]);
@@ -66,6 +84,8 @@ impl QueryEvent {
             UTF8MB4_COLLATION,
         ]);
         status.put_u16_le(utf8mb4);
+        // The statement has already passed the source's check.
+        status.extend([REQUIRES_PRIMARY_KEY, 0]);
 
         let body = query_body(origin, &status, &self.database, &self.text);
         let flags = if self.defines_database { SUPPRESS_USE } else { 0 };

@@ -73,6 +73,8 @@ pub struct CatalogSession<'a> {
 pub struct RowBatches {
     rest: KeyRange,
     batch_rows: usize,
+    /// Whether `rest` has index entries, whose values are row keys.
+    is_index: bool,
 }
 
 impl RowBatches {
@@ -83,7 +85,12 @@ impl RowBatches {
 
     /// Returns the position before the first key of a range.
     pub fn in_range(range: KeyRange) -> Self {
-        Self { rest: range, batch_rows: FIRST_BATCH_ROWS }
+        Self { rest: range, batch_rows: FIRST_BATCH_ROWS, is_index: false }
+    }
+
+    /// Returns the position before a table's first row in the order of a secondary index.
+    pub fn in_index_order(table: u32, index: u32) -> Self {
+        Self { is_index: true, ..Self::in_range(index_range(table, index)) }
     }
 }
 
@@ -134,7 +141,14 @@ impl CatalogSession<'_> {
     pub fn read_batch(&self, position: &mut RowBatches) -> SqlResult<Option<Vec<(Key, Bytes)>>> {
         self.check_not_killed()?;
         let limit = position.batch_rows.min(self.limits.batch_keys);
-        let rows = self.transaction(|txn| Ok(txn.scan(&position.rest, false, limit, ReadMode::Latest)?))?;
+        let rows = self.transaction(|txn| {
+            let mut rows = txn.scan(&position.rest, false, limit, ReadMode::Latest)?;
+            for (_, value) in rows.iter_mut().filter(|_| position.is_index) {
+                let missing = || SqlError::internal("an index entry refers to a row that does not exist");
+                *value = txn.get(value, ReadMode::Latest)?.ok_or_else(missing)?;
+            }
+            Ok(rows)
+        })?;
         let Some((last, _)) = rows.last() else { return Ok(None) };
         position.rest.start = key_after(last);
         let bytes: usize = rows.iter().map(|(_, row)| row.len()).sum();

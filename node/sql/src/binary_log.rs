@@ -1,6 +1,9 @@
 //! Turns row changes and DDL into binary log events. [`node_sql_catalog::binary_log`] stores them.
 
+mod ddl_settings;
 mod ddl_text;
+mod definition_change;
+mod replica_limits;
 mod rows;
 mod statements;
 
@@ -8,7 +11,7 @@ use node_binlog::Origin;
 use node_sql_catalog::context::SessionState;
 
 pub(crate) use rows::log_row;
-pub(crate) use statements::{LoggedDdl, log_expired_event};
+pub(crate) use statements::{CopiedRows, LoggedDdl, log_expired_event};
 
 /// Returns `None` if the session has turned off `sql_log_bin`.
 fn origin(session: &SessionState) -> Option<Origin> {

@@ -231,7 +231,7 @@ impl<'a> DdlExecutor<'a> {
     }
 
     fn log_statement(&self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
-        self.logged.as_ref().map_or(Ok(()), |statement| statement.log(txn, &self.engine.context))
+        self.logged.as_ref().map_or(Ok(()), |statement| statement.log(txn, self.engine))
     }
 
     /// Lets KILL stop a statement between two batches of rows.

@@ -438,8 +438,9 @@ impl<'a> DmlExecutor<'a> {
             let computed = self.with_row_expressions(table, |rules| {
                 Ok(rules.map_or(Ok(()), |rules| rules.virtual_columns.compute_all(self.engine, &mut row)))
             })?;
-            // A row for which an expression fails can still be corrected or deleted, unless the value is read.
-            if !table.triggers.is_empty() {
+            // A row for which an expression fails can still be corrected or deleted, unless the value is read or
+            // logged. A replica would stop at the expression.
+            if !table.triggers.is_empty() || table.is_logged {
                 computed?;
             } else if let (Err(_), Some(reader)) = (computed, reader) {
                 self.compute_columns_read_by(reader, table, &mut row)?;

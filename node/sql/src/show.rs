@@ -10,7 +10,7 @@ use node_sql_catalog::catalog::{
 };
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::plan::{RoleSelection, Show};
-use node_sql_catalog::schema::event_schedule::{EventStatus, Schedule};
+use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
 use node_sql_parser::print::canonical_expression_text;
 use node_sql_parser::table_option_order;
 use node_sql_types::collation::Collation;
@@ -219,17 +219,9 @@ pub(crate) fn run(
 
 /// Returns the row of SHOW CREATE TABLE.
 fn create_table_row(table: &TableDef, next_auto_increment: Option<u64>, ctx: &SessionContext) -> Vec<Value> {
-    vec![table.name.as_str().into(), create_table_statement(table, next_auto_increment, ctx).into()]
-}
-
-pub(crate) fn create_table_statement(
-    table: &TableDef,
-    next_auto_increment: Option<u64>,
-    ctx: &SessionContext,
-) -> String {
     let zone = ctx.session.lock().variables.zone();
     let sql = create_table(&table.for_display(zone), next_auto_increment, has_mode(ctx, SqlMode::ANSI));
-    IdentifierQuoting::for_session(ctx).apply(sql)
+    vec![table.name.as_str().into(), IdentifierQuoting::for_session(ctx).apply(sql).into()]
 }
 
 /// Returns the `CREATE DEFINER=...` prefix of a stored program's definition.
@@ -246,6 +238,22 @@ fn show_create_program_row(values: &[&str], made_with: &CreationCharsets) -> Vec
     values.iter().map(|&values| values.into()).chain(charset_cells(made_with)).collect()
 }
 
+/// Formats what follows ON SCHEDULE, in the event's time zone.
+pub(crate) fn format_schedule(event: &EventDef) -> String {
+    let at = |seconds: i64| quote_string(&event.format_local_time(seconds));
+    match &event.schedule {
+        Schedule::Once(time) => format!("AT {}", at(*time)),
+        Schedule::Every { unit, starts, ends, .. } => {
+            let ends = ends.map_or(String::new(), |ends| format!(" ENDS {}", at(ends)));
+            format!(
+                "EVERY {} {unit} STARTS {}{ends}",
+                event.interval_value_sql().unwrap_or_default(),
+                at(*starts)
+            )
+        }
+    }
+}
+
 fn show_create_event(
     database: &str,
     name: &str,
@@ -256,18 +264,7 @@ fn show_create_event(
     let found =
         events.iter().find(|it| it.database == database && it.name.to_lowercase() == name.to_lowercase());
     let event = found.ok_or_else(|| SqlError::unknown_event(name))?;
-    let at = |seconds: i64| quote_string(&event.format_local_time(seconds));
-    let schedule = match &event.schedule {
-        Schedule::Once(time) => format!("AT {}", at(*time)),
-        Schedule::Every { unit, starts, ends, .. } => {
-            let ends = ends.map_or(String::new(), |ends| format!(" ENDS {}", at(ends)));
-            format!(
-                "EVERY {} {unit} STARTS {}{ends}",
-                event.interval_value_sql().unwrap_or_default(),
-                at(*starts)
-            )
-        }
-    };
+    let schedule = format_schedule(event);
     let status = match event.status {
         EventStatus::Enabled => "ENABLE",
         EventStatus::Disabled => "DISABLE",
@@ -558,7 +555,7 @@ fn show_create_view(
 }
 
 /// Formats a CREATE TABLE statement as MySQL 8.0 does. ANSI mode omits MySQL-specific options.
-fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
+pub(crate) fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
     let own = table.columns.iter().filter(|column| column.functional_index_expression().is_none());
     let mut lines: Vec<String> = own.map(|c| format_column(table, c)).collect();
     lines.extend(table.indexes_in_display_order().into_iter().map(|i| format_index(table, i, ansi)));

@@ -17,7 +17,7 @@ use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::performance_schema::StatementTableIo;
 use node_sql_catalog::plan::{
-    Insert, InsertSource, IsolationLevel, Statement, TableAccess, Update, utc_column_name,
+    Insert, InsertSource, IsolationLevel, Statement, TableAccess, Update, sqlite_column_name, utc_column_name,
 };
 use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
@@ -223,9 +223,9 @@ pub(crate) fn utc_column_source(table: &TableDef, column: usize) -> Option<usize
 
 fn declaration(table: &TableDef) -> String {
     let mut sql = "CREATE TABLE x(".to_owned();
-    for column in &table.columns {
+    for (position, column) in table.columns.iter().enumerate() {
         sql.push('"');
-        sql.push_str(&column.name.replace('"', "\"\""));
+        sql.push_str(&sqlite_column_name(table, position).replace('"', "\"\""));
         sql.push_str("\" ");
         sql.push_str(column.ty.sqlite_declaration());
         let collation = column.ty.sqlite_collation();

@@ -78,8 +78,8 @@ fn inserted(events: &[Vec<u8>]) -> Vec<u32> {
 
 /// Waits until the log is open, and returns its end.
 pub(crate) fn position(session: &mut Conn) -> Position {
-    let status: mysql::Row = poll(DEFAULT_TIMEOUT, || session.query_first("SHOW BINARY LOG STATUS").unwrap())
-        .expect("the log opens");
+    let status: mysql::Row =
+        poll(DEFAULT_TIMEOUT, || session.query_first("SHOW MASTER STATUS").unwrap()).expect("the log opens");
     (status.get(0).unwrap(), status.get(1).unwrap())
 }
 
@@ -364,6 +364,30 @@ fn bound_values_are_logged_like_literals() {
         .map(|event| &event[19..event.len() - 4])
         .collect();
     assert_eq!(rows[0], rows[1]);
+}
+
+#[test]
+fn schema_changes_are_logged_as_a_replica_must_run_them() {
+    let (_cluster, mut session, start) = start(&small());
+    run_all(
+        &mut session,
+        "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE) ENGINE=MyISAM; CREATE TABLE heap (a INT);
+        INSERT INTO keyed VALUES ('z'), ('a'); INSERT INTO heap VALUES (1);
+        ALTER TABLE keyed ADD id SERIAL; ALTER TABLE heap ADD id SERIAL",
+    );
+    assert_eq!(query_value(&mut session, "SELECT id FROM keyed WHERE name = 'z'"), 2);
+    assert_eq!(error_code(&session.query_drop("ALTER TABLE heap ADD u TEXT DEFAULT (USER())")), Some(3770));
+    let statements = shown(&mut session, &start, "Query");
+    let ddl: Vec<_> = statements.iter().filter_map(|sql| sql.strip_prefix("use `app`; ")).collect();
+    let expected = [
+        "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE) ENGINE=InnoDB",
+        "CREATE TABLE heap (a INT)",
+        "ALTER TABLE keyed ADD id SERIAL",
+        "TRUNCATE TABLE `app`.`heap`",
+        "ALTER TABLE heap ADD id SERIAL",
+    ];
+    assert_eq!(ddl, expected);
+    assert_eq!(shown(&mut session, &start, "Write_rows").len(), 3);
 }
 
 #[test]

@@ -132,6 +132,15 @@ pub fn utc_column_name(position: usize) -> String {
     format!("utc {position} ")
 }
 
+/// Returns a column's name in SQLite, which ignores case. The names of two functional indexes' columns may differ
+/// only in the case of a string.
+pub fn sqlite_column_name(table: &TableDef, position: usize) -> std::borrow::Cow<'_, str> {
+    let column = &table.columns[position];
+    let is_ambiguous = column.functional_index_expression().is_some()
+        && table.columns[..position].iter().any(|other| other.name.eq_ignore_ascii_case(&column.name));
+    if is_ambiguous { format!("index {position} ").into() } else { column.name.as_str().into() }
+}
+
 /// Maximum number of parameters in a SQLite query. SQLite compares each constant with all earlier ones, which
 /// takes quadratic time, but does not do so for function results. Values beyond this limit are therefore read
 /// through the SQL function `bound_value`.

@@ -409,7 +409,8 @@ impl Binder<'_> {
                 }
                 AlterItem::SetDefault(column, written) => {
                     let mut altered = existing_column(&table, &column)?;
-                    altered.default = Some(written.for_type(&altered.ty));
+                    altered.default = Some(written.clone().for_type(&altered.ty));
+                    self.convert_string_default(&written, &mut altered)?;
                     actions
                         .push(AlterAction::SetDefault { column, default: self.normalize_default(&altered)? });
                 }

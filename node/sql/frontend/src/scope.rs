@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::plan::sqlite_column_name;
 use node_sql_parser::ast::{Expr, Window};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -142,7 +143,7 @@ impl ScopeTable {
             ..ScopeColumn::new(
                 &column.name,
                 column.ty.clone(),
-                sql!("{}.{}", sql, quote_identifier(&column.name)),
+                sql!("{}.{}", sql, quote_identifier(&sqlite_column_name(table, ordinal))),
                 ColumnOrigin::Stored,
             )
         });

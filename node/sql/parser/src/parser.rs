@@ -15,6 +15,7 @@ mod locks;
 pub(crate) mod partitions;
 pub(crate) mod program;
 mod query;
+pub(crate) mod replica_text;
 mod show;
 mod statement;
 mod types;
@@ -72,6 +73,8 @@ pub(crate) struct Parser<'a> {
     pub(crate) hint_warnings: Vec<SqlError>,
     /// The name of the column being defined, for error messages about its type.
     pub(crate) current_column: String,
+    /// The ranges of tokens that the binary log does not repeat as they are written.
+    rewrites: Vec<(std::ops::Range<usize>, replica_text::Rewrite)>,
 }
 
 /// Parses one statement, and returns it with its number of parameters.

@@ -1,34 +1,83 @@
-//! The text with which DDL is logged. It is rewritten if it has a password or depends on the session.
+//! The text with which DDL is logged. It is rewritten if it has a password, depends on the session, or has clauses
+//! that Borealis ignores.
 
-use node_sql_catalog::accounts::Account;
+use node_sql_catalog::accounts::{Account, AccountName};
+use node_sql_catalog::catalog::{IndexDef, TableDef, column_ordinals};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::{AccountChange, AccountSpec, Ddl, TableName};
-use node_sql_catalog::storage::catalog_rows::{account_key, decode, table_key};
+use node_sql_catalog::plan::{AccountChange, AccountSpec, AlterAction, Ddl, EventSpec, TableName};
+use node_sql_catalog::storage::catalog_rows::{account_key, decode, event_key};
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::variables::SessionVariables;
 use node_sql_parser::lexer::{Token, TokenKind, tokenize};
+use node_sql_parser::rewrite_for_replica;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::quote_identifier;
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::time_zone::SqlTimeZone;
 
 use super::LoggedDdl;
-use crate::show::{create_table_statement, show_create_user};
+use super::definition_change::DefinitionChange;
+use crate::show::{create_table, format_schedule, show_create_user};
 
 pub(super) fn qualified_name(database: &str, name: &str) -> String {
     format!("`{}`.`{}`", database.replace('`', "``"), name.replace('`', "``"))
 }
 
+/// Returns the CREATE TABLE statement for a stored definition, with its times in UTC.
+pub(super) fn stored_definition(table: &TableDef) -> SqlResult<String> {
+    let text = create_table(&table.for_display(SqlTimeZone::UTC), table.auto_increment, false);
+    rewrite_for_replica(&text, SqlMode::default(), "")
+}
+
+/// Returns statements that drop the indexes which new ones have replaced. MySQL does that automatically for the index of
+/// a foreign key, but the logged definition of CREATE TABLE ... LIKE has made it an ordinary index.
+pub(super) fn drop_superseded_indexes(change: &DefinitionChange, actions: &[AlterAction]) -> Vec<String> {
+    let Some(old) = &change.old else { return Vec::new() };
+    let is_superseded = |index: &&IndexDef| {
+        let drops = |action: &AlterAction| matches!(action, AlterAction::DropIndex { name, .. } if name.eq_ignore_ascii_case(&index.name));
+        index.generated
+            && change.new.indexes.iter().all(|kept| kept.id != index.id)
+            && !actions.iter().any(drops)
+            && !old.columns[index.columns[0]].auto_increment
+            && !old
+                .foreign_keys
+                .iter()
+                .any(|key| index.supports_foreign_key(&column_ordinals(old, &key.columns)))
+    };
+    let table = qualified_name(&old.database, &old.name);
+    let drop = |index: &IndexDef| format!("DROP INDEX {} ON {table}", quote_identifier(&index.name));
+    old.indexes.iter().filter(is_superseded).map(drop).collect()
+}
+
 impl LoggedDdl {
-    /// Returns the table that the statement creates from a query or from another table, which may be temporary.
-    pub(super) fn copied_table(&self) -> Option<&TableName> {
-        let is_copy =
-            matches!(self.ddl, Ddl::CreateTable { select: Some(_), .. } | Ddl::CreateTableLike { .. });
-        self.targets.first().filter(|_| is_copy)
+    /// Returns whether the statement has this sequence of keywords, for a clause that leaves no trace in the plan.
+    pub(super) fn has_keywords(&self, keywords: &[&str], mode: SqlMode) -> SqlResult<bool> {
+        let matches =
+            |tokens: &[Token]| tokens.iter().zip(keywords).all(|(token, word)| is_word(token, word));
+        Ok(tokenize(&self.text, mode)?.windows(keywords.len()).any(matches))
+    }
+
+    /// Returns whether a new table is logged as it is stored, because the statement does not describe it to a replica.
+    pub(super) fn logs_stored_definition(
+        &self,
+        change: &DefinitionChange,
+        variables: &SessionVariables,
+    ) -> SqlResult<bool> {
+        match self.ddl {
+            // The source may be a temporary table.
+            Ddl::CreateTable { select: Some(_), .. } | Ddl::CreateTableLike { .. } => Ok(true),
+            Ddl::CreateTable { .. } => {
+                // An engine such as MyISAM drops its foreign keys, which InnoDB would enforce.
+                let has_dropped_keys = change.new.foreign_keys.is_empty()
+                    && self.has_keywords(&["FOREIGN"], variables.sql_mode())?;
+                Ok(has_dropped_keys || self.needs_zone_name(Some(change), variables)?)
+            }
+            _ => Ok(false),
+        }
     }
 
     pub(super) fn texts(&self, txn: &mut dyn StoreTxn, context: &SessionContext) -> SqlResult<Vec<String>> {
-        if let Some(TableName { database, table }) = self.copied_table() {
-            let row = txn.get(&table_key(database, table), ReadMode::Latest)?;
-            let table = decode(&row.ok_or_else(|| SqlError::no_such_table(database, table))?)?;
-            return Ok(vec![create_table_statement(&table, table.auto_increment, context)]);
-        }
+        let mode = context.session.lock().variables.sql_mode();
         let text = self.text.trim().trim_end_matches(';');
         Ok(vec![match &self.ddl {
             Ddl::Accounts(AccountChange::Create { accounts, role: false, .. }) => {
@@ -48,10 +97,22 @@ impl LoggedDdl {
                     tables.iter().map(|name| qualified_name(&name.database, &name.table)).collect();
                 format!("DROP TABLE {}{}", if *if_exists { "IF EXISTS " } else { "" }, names.join(","))
             }
-            Ddl::CreateView { .. }
-            | Ddl::CreateRoutine { .. }
-            | Ddl::CreateTrigger { .. }
-            | Ddl::CreateEvent { .. } => with_definer(text, context)?,
+            Ddl::CreateView { view, .. } => {
+                with_definer(text, view.view.as_ref().map_or("", |view| &view.definer), mode)?
+            }
+            Ddl::CreateRoutine { routine, .. } => {
+                with_definer(&rewrite_for_replica(text, mode, "")?, &routine.definer, mode)?
+            }
+            Ddl::CreateTrigger { trigger, .. } => with_definer(text, &trigger.definer, mode)?,
+            Ddl::CreateEvent { event, .. } => {
+                with_definer(&with_schedule(text, event, txn, mode)?, &event.definer, mode)?
+            }
+            Ddl::AlterEvent(event) => with_schedule(text, event, txn, mode)?,
+            Ddl::CreateTable { select: None, .. }
+            | Ddl::Alter { .. }
+            | Ddl::AlterRoutine { .. }
+            | Ddl::CreateDatabase { .. }
+            | Ddl::AlterDatabase { .. } => rewrite_for_replica(text, mode, "")?,
             _ => text.to_owned(),
         }])
     }
@@ -72,17 +133,27 @@ fn alter_user(account: Account) -> String {
     create.replacen("CREATE USER", "ALTER USER IF EXISTS", 1)
 }
 
+fn is_word(token: &Token, keyword: &str) -> bool {
+    matches!(&token.tok, TokenKind::Word(word) if word.eq_ignore_ascii_case(keyword))
+}
+
+/// Replaces the expressions in an event's schedule with their values.
+fn with_schedule(text: &str, event: &EventSpec, txn: &mut dyn StoreTxn, mode: SqlMode) -> SqlResult<String> {
+    let TableName { database, table: name } = event.rename.as_ref().unwrap_or(&event.name);
+    let row = txn.get(&event_key(database, name), ReadMode::Latest)?;
+    let stored = decode(&row.ok_or_else(|| SqlError::unknown_event(name))?)?;
+    rewrite_for_replica(text, mode, &format_schedule(&stored))
+}
+
 /// Adds a DEFINER clause to the definition of a view or stored program that has none.
-fn with_definer(text: &str, context: &SessionContext) -> SqlResult<String> {
-    let session = context.session.lock();
-    let is = |token: &Token, keyword| matches!(&token.tok, TokenKind::Word(word) if word.eq_ignore_ascii_case(keyword));
+fn with_definer(text: &str, definer: &str, mode: SqlMode) -> SqlResult<String> {
     let keywords = ["DEFINER", "SQL", "VIEW", "PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"];
-    let tokens = tokenize(text, session.variables.sql_mode())?;
+    let tokens = tokenize(text, mode)?;
     let mut text = text.to_owned();
-    if let Some(next) = tokens.iter().find(|token| keywords.iter().any(|keyword| is(token, *keyword)))
-        && !is(next, "DEFINER")
+    if let Some(next) = tokens.iter().find(|token| keywords.iter().any(|keyword| is_word(token, keyword)))
+        && !is_word(next, "DEFINER")
     {
-        text.insert_str(next.start, &format!("DEFINER={} ", session.account.quoted()));
+        text.insert_str(next.start, &format!("DEFINER={} ", AccountName::from_definer(definer).quoted()));
     }
     Ok(text)
 }

@@ -1,10 +1,12 @@
 //! The events of a changed row.
 
-use node_binlog::{Change, Column, EventType, RowChange, TableMap, put_row_image};
+use node_binlog::{Change, Column, EventType, Origin, RowChange, TableMap, put_row_image};
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
+use node_sql_catalog::storage::row_store::StoreTxn;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
+use super::replica_limits::check_row;
 use crate::connection::QueryEngine;
 use crate::rows::with_txn;
 
@@ -40,11 +42,34 @@ pub(crate) fn log_row(
     old: Option<&[Value]>,
     new: Option<&[Value]>,
 ) -> SqlResult<()> {
+    encode_change(engine, table, (old, new), true, |origin, change| {
+        with_txn(&engine.slot, |txn| txn.log(origin, change))
+    })
+}
+
+/// Logs the insertion of a row that a schema change has kept. Its parent row may come later or be missing.
+pub(super) fn log_copied_row(
+    txn: &mut dyn StoreTxn,
+    engine: &QueryEngine,
+    table: &TableDef,
+    row: &[Value],
+) -> SqlResult<()> {
+    encode_change(engine, table, (None, Some(row)), false, |origin, change| Ok(txn.log(origin, change)?))
+}
+
+fn encode_change(
+    engine: &QueryEngine,
+    table: &TableDef,
+    (old, new): (Option<&[Value]>, Option<&[Value]>),
+    may_check_foreign_keys: bool,
+    log: impl FnOnce(Origin, &Change<'_>) -> SqlResult<()>,
+) -> SqlResult<()> {
     let session = engine.context.session.lock();
     let Some(origin) = super::origin(&session) else { return Ok(()) };
-    let checks_foreign_keys = session.variables.is_enabled("foreign_key_checks");
+    let checks_foreign_keys = may_check_foreign_keys && session.variables.is_enabled("foreign_key_checks");
     let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
     drop(session);
+    new.map_or(Ok(()), |row| check_row(table, row))?;
     let map = table_map(table);
     let mut images = Vec::with_capacity(512);
     for row in old.into_iter().chain(new) {
@@ -61,5 +86,5 @@ pub(crate) fn log_row(
     let (table_map, column_count) = (&map.encode(has_full_metadata), map.columns.len());
     let change =
         Change::Row(RowChange { table_map, column_count, kind, checks_foreign_keys, images: &images });
-    with_txn(&engine.slot, |txn| txn.log(origin, &change))
+    log(origin, &change)
 }

@@ -1,35 +1,75 @@
 //! Adds DDL to the transaction that makes it take effect.
+//!
+//! A MySQL replica must reach the same rows. The statement is therefore logged without the clauses that Borealis
+//! ignores. If MySQL might still compute other rows, the log has the table's rows. If MySQL would fail, so does the
+//! statement.
+
+use std::sync::Arc;
 
 use node_binlog::{Change, Origin, QueryEvent};
 use node_sql_catalog::binary_log::is_logging;
-use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::{Ddl, TableName};
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::plan::{AlterAction, Ddl, PartitionChange, TableName};
 use node_sql_catalog::schema::event_schedule::EventDef;
-use node_sql_catalog::storage::catalog_rows::{database_key, table_key};
-use node_sql_catalog::storage::row_store::StoreTxn;
-use node_sql_parser::lexer::unescape_invalid_utf8;
+use node_sql_catalog::schema::partitions::PartitionMethod;
+use node_sql_catalog::storage::catalog_rows::{database_key, key_after, table_key};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::variables::SessionVariables;
 use node_sql_types::error::SqlResult;
 
-use super::ddl_text::qualified_name;
+use super::ddl_settings::{
+    for_stored_definition, has_unrepeatable_expression, with_client_text, with_utf8_text,
+};
+use super::ddl_text::{drop_superseded_indexes, qualified_name, stored_definition};
+use super::definition_change::DefinitionChange;
+use super::replica_limits::{check_charset_conversion, check_definition};
+use super::rows::log_copied_row;
+use crate::connection::QueryEngine;
+use crate::virtual_columns::VirtualColumns;
+
+/// The number of rows that are read at a time to log a table.
+const BATCH_ROWS: usize = 256;
+
+/// How the rows of a rebuilt table relate to those that MySQL's rebuild produces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CopiedRows {
+    Repeatable,
+    Unrepeatable,
+}
 
 /// A DDL statement that is logged if the log is on when it commits.
 #[derive(Clone)]
 pub(crate) struct LoggedDdl {
-    pub(crate) ddl: Ddl,
+    pub(super) ddl: Ddl,
     /// The text that the client sent.
-    pub(crate) text: String,
-    /// The tables whose definitions the statement changes.
-    pub(crate) targets: Vec<TableName>,
+    pub(super) text: String,
+    /// The tables whose definitions the statement changes. A new name comes last.
+    pub(super) targets: Vec<TableName>,
+    /// Set once the statement has rebuilt a table with rows.
+    pub(crate) copied_rows: Option<CopiedRows>,
 }
 
 impl LoggedDdl {
+    pub(crate) fn new(ddl: &Ddl, text: String, targets: Vec<TableName>) -> Self {
+        Self { ddl: ddl.clone(), text, targets, copied_rows: None }
+    }
+
     /// Call this after the transaction's last write.
-    pub(crate) fn log(&self, txn: &mut dyn StoreTxn, context: &SessionContext) -> SqlResult<()> {
-        let Some(origin) = super::origin(&context.session.lock()) else { return Ok(()) };
+    pub(crate) fn log(&self, txn: &mut dyn StoreTxn, engine: &QueryEngine) -> SqlResult<()> {
+        let Some(origin) = super::origin(&engine.context.session.lock()) else { return Ok(()) };
         if !txn.has_writes() || !is_logging(txn)? {
             return Ok(());
         }
-        let mut event = self.event_without_text(context);
+        let change = DefinitionChange::read(self, txn, engine)?;
+        let change = change.as_ref();
+        if let Some(change) = change {
+            check_definition(change, self.actions(), txn)?;
+            if self.has_keywords(&["CONVERT", "TO"], engine.context.session.lock().variables.sql_mode())? {
+                check_charset_conversion(change)?;
+            }
+        }
+        let event = self.event_without_text(change, &engine.context.session.lock())?;
         // A transaction that has used an old definition must precede this statement in the log, so the statement
         // may commit only if it has seen all of them.
         let tables = self.targets.iter().map(|name| table_key(&name.database, &name.table));
@@ -38,36 +78,72 @@ impl LoggedDdl {
                 txn.seal(&key)?;
             }
         }
-        for text in self.texts(txn, context)? {
-            event.text = unescape_invalid_utf8(&text).unwrap_or_else(|| text.into_bytes());
-            txn.log(origin, &Change::Statement(&event))?;
+        let texts = self.texts(txn, &engine.context)?;
+        let session = engine.context.session.lock();
+        let (mut events, mut replaced) = (Vec::new(), None);
+        match change {
+            Some(change) if self.logs_stored_definition(change, &session.variables)? => {
+                let event = for_stored_definition(event, &change.new.database);
+                events.push(with_utf8_text(event, stored_definition(&change.new)?));
+            }
+            _ => {
+                if let Some(change @ DefinitionChange { old: Some(old), new }) = change
+                    && self.logs_rows(change, &session.variables)?
+                {
+                    let truncate = format!("TRUNCATE TABLE {}", qualified_name(&old.database, &old.name));
+                    events.push(with_utf8_text(
+                        QueryEvent { checks_foreign_keys: false, ..event.clone() },
+                        truncate,
+                    ));
+                    replaced = Some(new);
+                }
+                for text in change.iter().flat_map(|it| drop_superseded_indexes(it, self.actions())) {
+                    events.push(with_utf8_text(event.clone(), text));
+                }
+                for text in texts {
+                    events.push(with_client_text(event.clone(), text, &session.variables)?);
+                }
+            }
         }
-        Ok(())
+        drop(session);
+        events.iter().try_for_each(|event| txn.log(origin, &Change::Statement(event)))?;
+        replaced.map_or(Ok(()), |table| log_all_rows(txn, engine, table))
     }
 
-    fn event_without_text(&self, context: &SessionContext) -> QueryEvent {
-        let session = context.session.lock();
-        let variables = &session.variables;
-        let defined = match &self.ddl {
-            Ddl::CreateDatabase { name, .. }
-            | Ddl::AlterDatabase { name, .. }
-            | Ddl::DropDatabase { name, .. } => Some(name),
-            _ => None,
-        };
-        let database =
-            defined.or(self.copied_table().map(|name| &name.database)).or(session.database.as_ref());
-        QueryEvent {
-            text: Vec::new(),
-            database: database.cloned().unwrap_or_default(),
-            // ALTER DATABASE may omit the name.
-            defines_database: defined.is_some() && !matches!(self.ddl, Ddl::AlterDatabase { .. }),
-            sql_mode: variables.sql_mode(),
-            connection_collation: variables.connection_collation(),
-            server_collation: variables.server_collation(),
-            time_zone: variables.get_string("time_zone"),
-            invoker: [session.account.user.clone(), session.account.host.clone()],
-            checks_foreign_keys: variables.is_enabled("foreign_key_checks"),
-            has_explicit_timestamp_defaults: variables.is_enabled("explicit_defaults_for_timestamp"),
+    fn actions(&self) -> &[AlterAction] {
+        if let Ddl::Alter { actions, .. } = &self.ddl { actions } else { &[] }
+    }
+
+    /// Returns whether a replica must run the ALTER TABLE on an empty table, and get the rows from the log.
+    fn logs_rows(&self, change: &DefinitionChange, variables: &SessionVariables) -> SqlResult<bool> {
+        // KEY partitioning uses another hash function than MySQL.
+        let truncates_partitions = self.actions().iter().any(|action| {
+            matches!(action, AlterAction::Partitions(PartitionChange::Truncate(names)) if !names.is_empty())
+        });
+        let mut rules =
+            change.new.partitioning.iter().flat_map(|all| all.subpartition_rule.iter().chain([&all.rule]));
+        if truncates_partitions && rules.any(|rule| rule.method == PartitionMethod::Key) {
+            return Ok(true);
+        }
+        match self.copied_rows {
+            None => Ok(false),
+            Some(CopiedRows::Repeatable) => has_unrepeatable_expression(change, variables),
+            Some(CopiedRows::Unrepeatable) => Ok(true),
+        }
+    }
+}
+
+fn log_all_rows(txn: &mut dyn StoreTxn, engine: &QueryEngine, table: &TableDef) -> SqlResult<()> {
+    let virtual_columns = VirtualColumns::new(&Arc::new(table.clone()), engine)?;
+    let mut rest = index_range(table.id, ROW_INDEX);
+    loop {
+        let rows = txn.scan(&rest, false, BATCH_ROWS, ReadMode::Latest)?;
+        let Some((last, _)) = rows.last() else { return Ok(()) };
+        rest.start = key_after(last);
+        for (_, row) in rows {
+            let mut row = decode_row(table, &row)?;
+            virtual_columns.compute_all(engine, &mut row)?;
+            log_copied_row(txn, engine, table, &row)?;
         }
     }
 }

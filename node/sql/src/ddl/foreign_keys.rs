@@ -246,9 +246,17 @@ impl DdlExecutor<'_> {
 
     /// Checks the foreign keys that were created before their parent table, as happens when a dump is loaded.
     pub(super) fn check_earlier_references(&self, parent: &TableDef) -> SqlResult<()> {
-        if self.requires_unique_parent_keys() && parent.temporary.is_none() {
+        // MySQL requires the parent's index even without `foreign_key_checks`, so a replica would stop.
+        let is_logged = self.engine.context.instance.variables.is_binary_log_open();
+        if (is_logged || self.requires_unique_parent_keys()) && parent.temporary.is_none() {
             for reference in self.catalog.referencing_foreign_keys(parent)?.iter() {
-                self.check_unique_parent_key(reference.key(), parent)?;
+                let key = reference.key();
+                self.check_unique_parent_key(key, parent)?;
+                if is_logged
+                    && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
+                {
+                    return Err(missing_in_parent_error(1822, "index", key));
+                }
             }
         }
         Ok(())
@@ -284,7 +292,7 @@ impl DdlExecutor<'_> {
         }
         check_types(table, key, parent)?;
         self.check_unique_parent_key(key, parent)?;
-        if self.foreign_key_checks
+        if (self.foreign_key_checks || parent.is_logged)
             && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
         {
             return failed(1822, "index".to_owned());

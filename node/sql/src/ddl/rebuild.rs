@@ -1,6 +1,8 @@
 //! Table rebuilds. The rows are copied in batches to a new table id while the old table stays readable, and
 //! the copy then replaces it.
 
+mod mysql_equivalence;
+
 use std::sync::Arc;
 
 use node_schema_change::RowBatches;
@@ -17,8 +19,10 @@ use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, format_timestamp_in_zone, parse_datetime_prefix};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
+use self::mysql_equivalence::{is_rebuild_repeatable, keeps_stored_values, numbering_index};
 use super::DdlExecutor;
 use super::check_table::is_valid_for_type;
+use crate::binary_log::CopiedRows;
 use crate::dml::{current_time, row_in_time_zone};
 use crate::row_expressions::{RowExpressions, evaluate_on_row};
 use crate::rows::RowWriter;
@@ -47,7 +51,11 @@ impl DdlExecutor<'_> {
             .map(|column| self.plan_type_change(old, column))
             .collect::<SqlResult<Vec<_>>>()?;
         let rules = RowExpressions::for_table(new, self.engine, self.catalog)?;
-        let (mut position, mut number) = (RowBatches::of_table(old.id), 0);
+        let mut position = numbering_index(old, new).map_or_else(
+            || RowBatches::of_table(old.id),
+            |index| RowBatches::in_index_order(old.id, index.id),
+        );
+        let (mut number, mut is_repeatable) = (0, is_rebuild_repeatable(old, new, &sources));
         let zero_is_a_value = {
             let session = self.engine.context.session.lock();
             session.variables.sql_mode().contains(SqlMode::NO_AUTO_VALUE_ON_ZERO)
@@ -79,6 +87,8 @@ impl DdlExecutor<'_> {
                             convert(*position, column, type_change)?
                         };
                         let is_missing = before.is_null() || value == Value::Int(0) && !zero_is_a_value;
+                        // MySQL reserves numbers in growing batches.
+                        is_repeatable &= !is_missing;
                         let value = if is_missing {
                             self.coerce_value(integer_value(largest + 1), column, (number, zeros))?
                         } else {
@@ -111,9 +121,16 @@ impl DdlExecutor<'_> {
                     }
                     rules.apply(self.engine, new, &mut cells, &shown, &mut fit)?;
                 }
+                is_repeatable &= keeps_stored_values((old, &row), (new, &cells), &sources);
                 converted.push(cells);
             }
             self.write_rows(new, &converted)?;
+        }
+        // MySQL replaces some values that do not fit with others than Borealis does.
+        is_repeatable &= self.warnings.borrow().is_empty();
+        if let Some(logged) = &mut self.logged {
+            logged.copied_rows =
+                Some(if is_repeatable { CopiedRows::Repeatable } else { CopiedRows::Unrepeatable });
         }
         Ok(number as u64)
     }

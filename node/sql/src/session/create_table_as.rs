@@ -99,7 +99,7 @@ impl Session {
             let mut slot = executor.engine.slot.lock();
             let txn = slot.txn.as_mut().ok_or_else(|| SqlError::internal("no open transaction"))?;
             executor.catalog_session().publish_filled_table(&mut **txn, change, table)?;
-            logged.log(&mut **txn, &executor.engine.context)
+            logged.log(&mut **txn, executor.engine)
         })
     }
 }

@@ -71,8 +71,7 @@ impl Session {
         };
         let is_permanent = !temporary && (stored.is_none() || matches!(ddl, Ddl::CreateTableLike { .. }));
         let text = std::mem::take(&mut self.ddl_text);
-        let mut logged =
-            is_permanent.then(|| LoggedDdl { ddl: ddl.clone(), text, targets: ddl_targets(ddl) });
+        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl)));
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };

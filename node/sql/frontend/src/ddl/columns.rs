@@ -4,11 +4,14 @@ use std::collections::{HashMap, HashSet};
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
 use node_sql_catalog::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
-use node_sql_parser::ast::ColumnSpec;
+use node_sql_parser::ast::{ColumnSpec, WrittenDefault};
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_name, contains_ignore_case};
+use node_sql_parser::lexer::{TokenKind, unescape_invalid_utf8};
+use node_sql_types::charset::{Charset, decode_exactly};
 use node_sql_types::collation::{Collation, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::lower_hex;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::temporal::is_zero_date;
 use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags};
@@ -119,6 +122,9 @@ impl Binder<'_> {
             check_column_name(&column.name)?;
         }
         check_string_length(&mut column, strict)?;
+        if let ColumnType::Enum { labels, .. } | ColumnType::Set { labels, .. } = &mut column.ty {
+            labels.iter_mut().for_each(|label| *label = self.convert_literal(label));
+        }
         normalize_enum_members(&mut column, strict)?;
         let allows_auto_increment = matches!(column.ty, Int { .. })
             || matches!(column.ty, Float { .. } | Double { .. }) && !self.engine_version().is_8_4();
@@ -135,9 +141,57 @@ impl Binder<'_> {
         if matches!(column.ty, ColumnType::Timestamp(_)) && self.has_implicit_timestamp_defaults() {
             column.nullable &= spec.has_null_attribute;
         }
+        if let Some(written) = &spec.written_default {
+            self.convert_string_default(written, &mut column)?;
+        }
         let default = self.normalize_default(&column)?.or(column.nullable.then_some(ColumnDefault::Null));
         column.default = default.filter(|_| !column.auto_increment && column.generated.is_none());
         Ok(column)
+    }
+
+    /// Converts the literal default of a string column from the literal's character set to the column's.
+    pub(crate) fn convert_string_default(
+        &self,
+        written: &WrittenDefault,
+        column: &mut ColumnDef,
+    ) -> SqlResult<()> {
+        use ColumnType::{Binary, Char, VarBinary, VarChar};
+        if !matches!(column.ty, Char { .. } | VarChar { .. } | Binary(_) | VarBinary(_)) {
+            return Ok(());
+        }
+        let (introducer, connection) = (written.introducer.as_deref(), self.input.collation.info().charset);
+        let (bytes, charset) = match &written.token {
+            TokenKind::Bytes(bytes) => (bytes.clone(), introducer),
+            TokenKind::Str(text) => match unescape_invalid_utf8(text) {
+                Some(bytes) => (bytes, introducer),
+                None if introducer.is_some() || connection == "binary" => {
+                    (self.encode_in_client_charset(text), introducer)
+                }
+                None => {
+                    let text = self.convert_literal(text);
+                    let Some(encoding) =
+                        Charset::by_name(connection).filter(|_| column.ty.collation().is_none())
+                    else {
+                        column.default = Some(ColumnDefault::Literal(text));
+                        return Ok(());
+                    };
+                    (encoding.encode(&text).into_owned(), None)
+                }
+            },
+            _ => return Ok(()),
+        };
+        column.default = Some(match column.ty.collation() {
+            Some(own) => {
+                let charset = charset.filter(|name| *name != "binary").unwrap_or(own.info().charset);
+                let text = decode_exactly(charset, &bytes);
+                ColumnDefault::Literal(text.ok_or_else(|| SqlError::invalid_default(&column.name))?)
+            }
+            None => String::from_utf8(bytes).map_or_else(
+                |error| ColumnDefault::Expression(format!("0x{}", lower_hex(error.as_bytes()))),
+                ColumnDefault::Literal,
+            ),
+        });
+        Ok(())
     }
 
     /// Validates the column's declared default and converts it to the form stored in the catalog.

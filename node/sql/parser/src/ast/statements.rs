@@ -94,6 +94,7 @@ pub struct ColumnSpec {
     pub explicit_null: bool,
     /// Whether the column has the NULL attribute.
     pub has_null_attribute: bool,
+    pub written_default: Option<WrittenDefault>,
     pub checks: Vec<CheckConstraint>,
 }
 
@@ -139,11 +140,13 @@ pub struct CreateTable {
 }
 
 /// A DEFAULT clause, whose meaning can depend on the column's type.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct WrittenDefault {
     pub value: ColumnDefault,
-    /// The clause's first token.
+    /// The clause's first token after the introducer.
     pub token: TokenKind,
+    /// The character set of a literal such as `_latin1'a'`.
+    pub introducer: Option<String>,
 }
 
 impl WrittenDefault {
@@ -151,7 +154,9 @@ impl WrittenDefault {
         let is_numeric =
             matches!(ty.storage_class(), StorageClass::Integer | StorageClass::Real | StorageClass::Decimal);
         ColumnDefault::Literal(match (&self.token, ty) {
-            (TokenKind::Bytes(bytes), _) if is_numeric => u64_from_be_bytes(bytes).to_string(),
+            (TokenKind::Bytes(bytes), _) if is_numeric && self.introducer.is_none() => {
+                u64_from_be_bytes(bytes).to_string()
+            }
             (TokenKind::Str(text), ColumnType::Bit(_)) => u64_from_be_bytes(text.as_bytes()).to_string(),
             (TokenKind::Int(digits), ColumnType::Year) if digits.parse() == Ok(0) => "0000".to_owned(),
             _ => return self.value,

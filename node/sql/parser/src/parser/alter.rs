@@ -1,11 +1,13 @@
 //! Parsing of ALTER TABLE and the other ALTER statements.
 
-use node_sql_catalog::plan::{self, AlterAction, ColumnPosition, Ddl};
+use node_sql_catalog::plan::{self, AlterAction, ColumnPosition, Ddl, PartitionChange};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
 use super::ddl::VISIBILITY;
+use super::replica_text::Rewrite;
 use crate::ast::{AlterItem, CollationSpec, Statement, TableElement, ViewOrProgramOptions};
+use crate::lexer::TokenKind;
 
 /// The keywords that start an ALTER TABLE clause other than a table option.
 const ALTER_ACTION_KEYWORDS: &[&str] =
@@ -21,6 +23,20 @@ fn to_add_clause(item: TableElement) -> AlterItem {
     }
 }
 
+/// In MySQL, a partition clause comes last, and only PARTITION BY and REMOVE PARTITIONING may follow other changes.
+fn has_misplaced_partition_clause(items: &[AlterItem]) -> bool {
+    let is_modifier = |item: &AlterItem| {
+        matches!(item, AlterItem::Action(AlterAction::Algorithm(_) | AlterAction::LockOption(_)))
+    };
+    items.iter().enumerate().any(|(position, item)| match item {
+        AlterItem::Action(AlterAction::Partitions(change)) => {
+            let may_follow = matches!(change, PartitionChange::Repartition(_) | PartitionChange::Remove);
+            position + 1 < items.len() || !may_follow && !items[..position].iter().all(is_modifier)
+        }
+        _ => false,
+    })
+}
+
 impl Parser<'_> {
     pub(crate) fn parse_alter(&mut self) -> SqlResult<Statement> {
         if self.skip_word("SYSTEM") {
@@ -33,7 +49,7 @@ impl Parser<'_> {
             let named =
                 !self.is_any_keyword(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
             let name = if named { Some(self.parse_folded_identifier()?) } else { None };
-            let collation = self.parse_table_options()?.unwrap_or_default().collation;
+            let collation = self.parse_database_options()?;
             if self.skip_word("READ ONLY") {
                 return Err(SqlError::unsupported("ALTER DATABASE … READ ONLY"));
             }
@@ -45,6 +61,9 @@ impl Parser<'_> {
         if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION"]) {
             let (database, name) = self.parse_program_name()?.into_parts();
             let (function, characteristics) = (kind == "FUNCTION", self.parse_characteristics()?);
+            if function && characteristics.data.is_some() {
+                self.declare_function_safe(&characteristics);
+            }
             return Ok(Ddl::AlterRoutine { database, name, function, characteristics }.into());
         }
         let options = self.parse_program_options()?;
@@ -66,13 +85,27 @@ impl Parser<'_> {
         }
         let mut items =
             if self.at_end() { Vec::new() } else { self.parse_list(Self::parse_alter_items)?.concat() };
+        // InnoDB builds only one FULLTEXT index in place.
+        let adds_fulltext = |item: &&AlterItem| matches!(item, AlterItem::Action(AlterAction::AddIndex(index)) if index.fulltext);
+        if items.iter().filter(adds_fulltext).count() > 1 {
+            self.rewrite_from(self.at, Rewrite::Replace(", ALGORITHM=COPY"));
+        }
         // A partitioning clause may follow without a comma.
         items.extend(self.parse_partition_change()?.map(AlterAction::Partitions).map(AlterItem::Action));
+        if has_misplaced_partition_clause(&items) {
+            self.rewrite_from(self.at, Rewrite::Refuse("a partition clause together with other changes"));
+        }
         Ok(Statement::AlterTable(table, items))
     }
 
     /// Parses one ALTER TABLE clause. `ADD (column, column)` yields several items.
     fn parse_alter_items(&mut self) -> SqlResult<Vec<AlterItem>> {
+        // MySQL has no comma before these two clauses.
+        let is_repartitioning =
+            self.is_word("PARTITION") || self.is_word("REMOVE") && self.is_word_at(1, "PARTITIONING");
+        if is_repartitioning && self.tokens[self.at - 1].tok == TokenKind::Op(",") {
+            self.rewrite_from(self.at - 1, Rewrite::Replace(" "));
+        }
         let several = self.is_word("ADD")
             && (self.is_op_at(1, "(") || self.is_word_at(1, "COLUMN") && self.is_op_at(2, "("));
         if !several {
@@ -169,6 +202,7 @@ impl Parser<'_> {
     /// Parses an ALTER TABLE clause that can be planned without the table's current definition, if one is
     /// next.
     fn parse_alter_action(&mut self) -> SqlResult<Option<AlterAction>> {
+        let first = self.at;
         let action = if self.skip_word("DROP") {
             self.parse_alter_drop()?
         } else if self.skip_word("ALTER INDEX") {
@@ -197,6 +231,14 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
+        // These clauses only make a statement fail, and InnoDB has more reasons for that than Borealis knows.
+        match action {
+            AlterAction::Algorithm("INSTANT" | "INPLACE") => {
+                self.rewrite_from(first, Rewrite::Replace("ALGORITHM=DEFAULT"));
+            }
+            AlterAction::LockOption(_) => self.rewrite_from(first, Rewrite::Replace("LOCK=DEFAULT")),
+            _ => {}
+        }
         Ok(Some(action))
     }
 

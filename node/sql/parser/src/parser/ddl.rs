@@ -14,6 +14,7 @@ use node_sql_types::literals::lower_hex;
 use node_sql_types::types::{ColumnType, format_double};
 
 use super::Parser;
+use super::replica_text::Rewrite;
 use crate::ast::{
     AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, Statement, TableElement,
     TableOptions, ViewOrProgramOptions, WrittenDefault,
@@ -41,6 +42,12 @@ const OPTIONS: &[(&str, bool)] = &[
     ("KEY_BLOCK_SIZE", true),
     ("COMPRESSION", false),
 ];
+/// The options that make InnoDB refuse some tables or rows, each with the setting that Borealis behaves like.
+const ROW_STORAGE_OPTIONS: &[(&str, &str)] = &[
+    ("ROW_FORMAT", "ROW_FORMAT=DYNAMIC"),
+    ("KEY_BLOCK_SIZE", "KEY_BLOCK_SIZE=0"),
+    ("COMPRESSION", "COMPRESSION='None'"),
+];
 /// The visibility keywords of a column or index; true means invisible.
 pub(super) const VISIBILITY: &[(&str, bool)] = &[("VISIBLE", false), ("INVISIBLE", true)];
 /// The values of SQL SECURITY; true means that the invoker's privileges apply.
@@ -67,8 +74,7 @@ impl Parser<'_> {
     pub(crate) fn parse_create(&mut self) -> SqlResult<Statement> {
         if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
-            let (name, collation) =
-                (self.parse_folded_identifier()?, self.parse_table_options()?.unwrap_or_default().collation);
+            let (name, collation) = (self.parse_folded_identifier()?, self.parse_database_options()?);
             return Ok(Statement::CreateDatabase { name, if_not_exists, collation });
         }
         if self.is_any_keyword(&["UNIQUE", "INDEX", "FULLTEXT", "SPATIAL"]) {
@@ -96,6 +102,14 @@ impl Parser<'_> {
             return self.parse_event(true, options.definer);
         }
         self.parse_create_table(false)
+    }
+
+    pub(super) fn parse_database_options(&mut self) -> SqlResult<CollationSpec> {
+        let options = self.parse_table_options()?.unwrap_or_default();
+        if options != (TableOptions { collation: options.collation.clone(), ..TableOptions::default() }) {
+            self.rewrite_from(self.at, Rewrite::Refuse("table options for a database"));
+        }
+        Ok(options.collation)
     }
 
     fn parse_create_table(&mut self, temporary: bool) -> SqlResult<Statement> {
@@ -185,10 +199,22 @@ impl Parser<'_> {
         let parameters = self.parse_paren_list_or_empty(parameter)?;
         let written = Some(self.text[start + 1..self.end() - 1].to_owned());
         let returns = if function { Some(self.parse_after_keyword("RETURNS", parse_type)?) } else { None };
-        let (characteristics, body) = (self.parse_characteristics()?.to_string(), self.take_remaining_text());
+        let characteristics = self.parse_characteristics()?;
+        if function && characteristics.deterministic != Some(true) {
+            self.declare_function_safe(&characteristics);
+        }
+        let (characteristics, body) = (characteristics.to_string(), self.take_remaining_text());
         let routine = Routine { database, name, parameters, returns, body, ..Routine::default() };
         let routine = Box::new(Routine { characteristics, parameters_sql: written, ..routine });
         Ok(Statement::CreateRoutine { routine, collations, if_not_exists, definer })
+    }
+
+    /// A replica stops with error 1418 at a function that may change data. It never calls the function for a
+    /// logged change, because the log has the rows.
+    pub(super) fn declare_function_safe(&mut self, characteristics: &RoutineCharacteristics) {
+        if !matches!(characteristics.data, Some("NO SQL" | "READS SQL DATA")) {
+            self.rewrite_from(self.at, Rewrite::Replace(" READS SQL DATA"));
+        }
     }
 
     /// Parses a routine's characteristics, in any order.
@@ -266,7 +292,7 @@ impl Parser<'_> {
         let spatial = kind == Some("SPATIAL");
         let mut index = IndexSpec { name, unique, spatial, ..self.parse_index_definition(fulltext)? };
         index.btree |= btree;
-        while self.skip_ignored_option(&["ALGORITHM", "LOCK"]) {}
+        while self.skip_and_rewrite_option(&["ALGORITHM", "LOCK"], Rewrite::REMOVE) {}
         Ok(Statement::ChangeIndex(table, AlterItem::Action(AlterAction::AddIndex(index))))
     }
 
@@ -282,6 +308,7 @@ impl Parser<'_> {
             columns.into_iter().map(|(name, prefix)| (name, prefix.filter(|_| !fulltext))).collect();
         let mut index = IndexSpec { columns, descending, fulltext, btree, ..IndexSpec::default() };
         loop {
+            let first = self.at;
             if self.skip_word("COMMENT") {
                 index.comment = self.parse_comment()?;
             } else if self.is_word("USING") {
@@ -294,6 +321,7 @@ impl Parser<'_> {
                 }
             } else if self.skip_option_name("KEY_BLOCK_SIZE") {
                 self.parse_unsigned()?;
+                self.rewrite_from(first, Rewrite::REMOVE);
             } else if let Some(invisible) = self.skip_one_of(VISIBILITY) {
                 index.invisible = invisible;
             } else {
@@ -318,9 +346,13 @@ impl Parser<'_> {
 
     /// Parses an optional USING clause, and returns whether it specifies BTREE.
     fn parse_index_type(&mut self) -> SqlResult<bool> {
-        Ok(self
-            .parse_if_keyword("USING", Self::parse_identifier)?
-            .is_some_and(|name| name.eq_ignore_ascii_case("BTREE")))
+        let first = self.at;
+        let Some(name) = self.parse_if_keyword("USING", Self::parse_identifier)? else { return Ok(false) };
+        let is_btree = name.eq_ignore_ascii_case("BTREE");
+        if !is_btree {
+            self.rewrite_from(first, Rewrite::REMOVE);
+        }
+        Ok(is_btree)
     }
 
     /// Consumes an option's `NAME [=]` if it is next, so that the option's value is the next token.
@@ -413,7 +445,7 @@ impl Parser<'_> {
             self.parse_after_keyword("REFERENCES", Self::parse_qualified_name)?.into_parts();
         let parent_columns =
             self.parse_optional_paren_list(|p| p.parse_key_part().map(|((name, _), _)| name))?;
-        self.parse_if_keyword("MATCH", Self::parse_any_identifier)?;
+        self.skip_and_rewrite_option(&["MATCH"], Rewrite::REMOVE);
         let (mut on_delete, mut on_update) = (None, None);
         while self.skip_word("ON") {
             let action = if self.is_word("DELETE") { &mut on_delete } else { &mut on_update };
@@ -446,6 +478,7 @@ impl Parser<'_> {
             explicit_null: false,
             has_null_attribute: false,
             checks: Vec::new(),
+            written_default: None,
         };
         while self.parse_column_attribute(&mut spec)? {}
         self.current_column.clear();
@@ -466,7 +499,8 @@ impl Parser<'_> {
             spec.column.nullable = true;
             (spec.explicit_null, spec.has_null_attribute) = (true, true);
         } else if self.skip_word("DEFAULT") {
-            let default = self.parse_typed_default(&spec.column)?;
+            let written = self.parse_typed_default(&spec.column)?;
+            let default = spec.written_default.insert(written).clone().for_type(&spec.column.ty);
             spec.explicit_null |= default == ColumnDefault::Null;
             spec.column.default = Some(default);
         } else if self.skip_word("ON UPDATE") {
@@ -514,9 +548,8 @@ impl Parser<'_> {
             spec.column.invisible = invisible;
         } else {
             let settings = ["COLUMN_FORMAT", "STORAGE", "ENGINE_ATTRIBUTE", "SECONDARY_ENGINE_ATTRIBUTE"];
-            return Ok(
-                self.parse_charset_or_collate(&mut spec.collation)? || self.skip_ignored_option(&settings)
-            );
+            return Ok(self.parse_charset_or_collate(&mut spec.collation)?
+                || self.skip_and_rewrite_option(&settings, Rewrite::REMOVE));
         }
         Ok(true)
     }
@@ -532,27 +565,37 @@ impl Parser<'_> {
         self.in_parens(|p| if p.is_op(")") { Ok(0) } else { p.parse_unsigned() })
     }
 
-    /// Parses a DEFAULT value, interpreting it according to the column's type.
-    fn parse_typed_default(&mut self, column: &ColumnDef) -> SqlResult<ColumnDefault> {
+    /// Parses a DEFAULT value, and rejects the forms that the column's type does not allow.
+    fn parse_typed_default(&mut self, column: &ColumnDef) -> SqlResult<WrittenDefault> {
         let invalid = || Err(SqlError::invalid_default(&column.name));
         let is_temporal_literal = self.is_any_keyword(&["DATE", "TIME", "TIMESTAMP"])
             && matches!(self.peek_ahead(1), TokenKind::Str(_));
         match self.peek() {
-            _ if self.is_any_keyword(CURRENT_TIMESTAMP_SYNONYMS) => {
+            token if self.is_any_keyword(CURRENT_TIMESTAMP_SYNONYMS) => {
                 let fits = is_timestamp_with_precision(&column.ty, self.parse_current_timestamp()?);
-                if fits { Ok(ColumnDefault::CurrentTimestamp) } else { invalid() }
+                let value = ColumnDefault::CurrentTimestamp;
+                if fits {
+                    Ok(WrittenDefault { value, token: token.clone(), introducer: None })
+                } else {
+                    invalid()
+                }
             }
             _ if is_temporal_literal => invalid(),
             // An ENUM or SET default must be a member's name, not its index.
             TokenKind::Int(_) if matches!(column.ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => {
                 invalid()
             }
-            _ => Ok(self.parse_written_default()?.for_type(&column.ty)),
+            _ => self.parse_written_default(),
         }
     }
 
     pub(super) fn parse_written_default(&mut self) -> SqlResult<WrittenDefault> {
-        Ok(WrittenDefault { token: self.peek().clone(), value: self.parse_default_value()? })
+        let introducer = match self.peek() {
+            TokenKind::Introducer(charset) => Some(charset.clone()),
+            _ => None,
+        };
+        let token = self.peek_ahead(introducer.is_some().into()).clone();
+        Ok(WrittenDefault { token, introducer, value: self.parse_default_value()? })
     }
 
     fn parse_default_value(&mut self) -> SqlResult<ColumnDefault> {
@@ -607,6 +650,7 @@ impl Parser<'_> {
     pub(super) fn parse_table_options(&mut self) -> SqlResult<Option<TableOptions>> {
         let (mut options, mut any) = (TableOptions::default(), false);
         loop {
+            let first = self.at;
             let default = self.skip_word("DEFAULT");
             if self.skip_option_name("CHARSET") || self.skip_option_name("CHARACTER SET") {
                 let charset = self.parse_identifier_or_string()?;
@@ -623,7 +667,9 @@ impl Parser<'_> {
             } else if self.skip_option_name("COLLATE") {
                 options.collation.collation = Some(self.parse_identifier_or_string()?);
             } else if self.skip_option_name("ENCRYPTION") {
-                self.parse_string()?;
+                if !self.parse_string()?.eq_ignore_ascii_case("N") {
+                    self.rewrite_from(first, Rewrite::Replace("ENCRYPTION='N'"));
+                }
             } else if default {
                 return Err(self.unexpected());
             } else if self.skip_option_name("COMMENT") {
@@ -631,7 +677,9 @@ impl Parser<'_> {
             } else if self.skip_option_name("AUTO_INCREMENT") {
                 options.auto_increment = Some(self.parse_unsigned()?);
             } else if self.skip_option_name("ENGINE") {
-                options.engine = Some(self.parse_identifier_or_string()?);
+                if !options.engine.insert(self.parse_identifier_or_string()?).eq_ignore_ascii_case("InnoDB") {
+                    self.rewrite_from(first, Rewrite::INNODB);
+                }
             } else if let Some((name, zero)) = OPTIONS.iter().find(|(name, _)| self.skip_option_name(name)) {
                 self.reject_if(self.at_end() || *name == "ROW_FORMAT" && !self.is_any_keyword(ROW_FORMATS))?;
                 let value = self.capture_source(|p| Ok(p.advance()))?.to_owned();
@@ -641,9 +689,14 @@ impl Parser<'_> {
                     && value.parse().is_ok_and(|rows: u64| rows > u64::from(u32::MAX));
                 let value = if too_many { u32::MAX.to_string() } else { value };
                 let is_set = value != "DEFAULT" && !(*zero && value == "0");
+                if let Some((_, plain)) =
+                    ROW_STORAGE_OPTIONS.iter().find(|(other, _)| is_set && other == name)
+                {
+                    self.rewrite_from(first, Rewrite::Replace(plain));
+                }
                 options.display_only.retain(|(other, _)| other != name);
                 options.display_only.push((name, if is_set { value } else { String::new() }));
-            } else if !self.skip_ignored_option(IGNORED_TABLE_OPTIONS) {
+            } else if !self.skip_and_rewrite_option(IGNORED_TABLE_OPTIONS, Rewrite::INNODB) {
                 return Ok(any.then_some(options));
             }
             any = true;
@@ -669,7 +722,9 @@ impl Parser<'_> {
         if self.skip_word("INDEX") {
             let name = self.parse_any_identifier()?;
             let table = self.parse_after_keyword("ON", Self::parse_qualified_name)?;
+            let first = self.at;
             self.skip_to_statement_end();
+            self.rewrite_from(first, Rewrite::REMOVE);
             let action = AlterAction::DropIndex { name, if_exists: false };
             return Ok(Statement::ChangeIndex(table, AlterItem::Action(action)));
         }

@@ -6,6 +6,7 @@ use node_sql_catalog::schema::event_schedule::EventStatus;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
+use super::replica_text::Rewrite;
 use crate::ast::{EventSchedule, Statement};
 use crate::identifiers::check_table_name;
 
@@ -22,7 +23,10 @@ impl Parser<'_> {
         let mut event = Box::new(EventSpec { name: self.parse_event_name()?, ..EventSpec::default() });
         let (mut schedule, begin) = (None, self.start());
         if create || self.is_word_at(1, "SCHEDULE") {
-            schedule = Some(self.parse_after_keyword("ON SCHEDULE", Self::parse_schedule)?);
+            self.expect_word("ON SCHEDULE")?;
+            let first = self.at;
+            schedule = Some(self.parse_schedule()?);
+            self.rewrite_from(first, Rewrite::Schedule);
         }
         if self.skip_word("ON COMPLETION") {
             event.preserve = Some(!self.skip_word("NOT"));

@@ -7,6 +7,7 @@ use node_sql_catalog::schema::partitions::{
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
+use super::replica_text::Rewrite;
 use crate::ast::{BinaryOp, Expr, ExprKind};
 use crate::print::print_definition_expr;
 
@@ -130,9 +131,11 @@ impl Parser<'_> {
     fn parse_partition_options(&mut self) -> SqlResult<String> {
         let mut comment = String::new();
         loop {
+            let first = self.at;
             self.skip_word("STORAGE");
             if self.skip_option_name("COMMENT") {
                 comment = self.parse_comment()?;
+                continue;
             } else if self.skip_any_keyword(&["DATA", "INDEX"]).is_some() {
                 self.expect_word("DIRECTORY")?;
                 self.skip_op("=");
@@ -146,6 +149,7 @@ impl Parser<'_> {
             ]) {
                 return Ok(comment);
             }
+            self.rewrite_from(first, Rewrite::REMOVE);
         }
     }
 

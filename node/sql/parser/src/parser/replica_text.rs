@@ -1,0 +1,120 @@
+//! Rewrites DDL for the binary log. Borealis accepts and ignores clauses such as `ENGINE=MyISAM`, on which a MySQL
+//! replica would act. The parser notes each such clause where it reads it.
+
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
+
+use super::Parser;
+use crate::lexer::tokenize;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Rewrite {
+    Replace(&'static str),
+    /// An event's schedule, whose expressions may read variables that a replica lacks.
+    Schedule,
+    /// Syntax that MySQL rejects and that has no equivalent there.
+    Refuse(&'static str),
+}
+
+impl Rewrite {
+    pub(super) const REMOVE: Self = Self::Replace("");
+    /// Takes the place of a table option, which may stand between commas.
+    pub(super) const INNODB: Self = Self::Replace("ENGINE=InnoDB");
+}
+
+impl Parser<'_> {
+    /// Rewrites the tokens that were read since position `first`. If there are none, inserts after the last token.
+    pub(super) fn rewrite_from(&mut self, first: usize, rewrite: Rewrite) {
+        self.rewrites.push((first..self.at, rewrite));
+    }
+
+    /// Like [`Self::skip_ignored_option`], for an option that a replica must not act on.
+    pub(super) fn skip_and_rewrite_option(&mut self, names: &[&'static str], rewrite: Rewrite) -> bool {
+        let first = self.at;
+        let found = self.skip_ignored_option(names);
+        if found {
+            self.rewrite_from(first, rewrite);
+        }
+        found
+    }
+}
+
+/// Returns a statement that does on MySQL what `text` does here. `schedule` is the evaluated schedule of an event.
+pub fn rewrite_for_replica(text: &str, mode: SqlMode, schedule: &str) -> SqlResult<String> {
+    let tokens = tokenize(text, mode)?;
+    let mut parser = Parser::new(text, mode, &tokens);
+    parser.parse_any_statement()?;
+    let (mut rewritten, mut copied) = (String::with_capacity(text.len()), 0);
+    for (range, rewrite) in parser.rewrites {
+        let mut replacement = match rewrite {
+            Rewrite::Replace(replacement) => replacement,
+            Rewrite::Schedule => schedule,
+            Rewrite::Refuse(what) => {
+                return Err(SqlError::unsupported(format!("{what} while the binary log is on")));
+            }
+        };
+        if range.is_empty() {
+            let end = tokens[range.start - 1].end;
+            rewritten.extend([&text[copied..end], replacement]);
+            copied = end;
+        }
+        for (position, token) in tokens[range].iter().enumerate() {
+            // The text between two tokens may open or close an executable comment.
+            let gap = &text[copied..token.start];
+            if position == 0 || !gap.trim().is_empty() {
+                rewritten.push_str(gap);
+            }
+            rewritten.push_str(std::mem::take(&mut replacement));
+            copied = token.end;
+        }
+        // The replaced tokens may have ended with a quote, which needs no space before the next word.
+        if text[copied..].starts_with(|next: char| next.is_alphanumeric() || next == '_') {
+            rewritten.push(' ');
+        }
+    }
+    Ok(rewritten + &text[copied..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clauses_without_effect_are_neutralized() {
+        for (written, logged) in [
+            ("CREATE TABLE t (engine INT) engine = innodb", "CREATE TABLE t (engine INT) engine = innodb"),
+            (
+                "CREATE TABLE t (a INT) ENGINE 'MyISAM'COMMENT 'a'",
+                "CREATE TABLE t (a INT) ENGINE=InnoDB COMMENT 'a'",
+            ),
+            ("ALTER TABLE t ENGINE /*!50100 = MEMORY */", "ALTER TABLE t ENGINE=InnoDB /*!50100  */"),
+            ("ALTER TABLE t ROW_FORMAT=COMPACT, LOCK=NONE", "ALTER TABLE t ROW_FORMAT=DYNAMIC, LOCK=DEFAULT"),
+            ("ALTER TABLE t ALGORITHM=COPY, TABLESPACE s", "ALTER TABLE t ALGORITHM=COPY, ENGINE=InnoDB"),
+            (
+                "ALTER TABLE t ADD PARTITION (PARTITION p STORAGE ENGINE CSV)",
+                "ALTER TABLE t ADD PARTITION (PARTITION p )",
+            ),
+            (
+                "CREATE FUNCTION f() RETURNS INT RETURN 1",
+                "CREATE FUNCTION f() RETURNS INT READS SQL DATA RETURN 1",
+            ),
+            (
+                "CREATE FUNCTION f() RETURNS INT NO SQL RETURN 1",
+                "CREATE FUNCTION f() RETURNS INT NO SQL RETURN 1",
+            ),
+            (
+                "ALTER EVENT e ON SCHEDULE AT @at + INTERVAL 1 DAY ENABLE",
+                "ALTER EVENT e ON SCHEDULE AT 'then' ENABLE",
+            ),
+        ] {
+            assert_eq!(rewrite_for_replica(written, SqlMode::default(), "AT 'then'").unwrap(), logged);
+        }
+    }
+
+    #[test]
+    fn syntax_that_mysql_lacks_is_refused() {
+        for sql in ["ALTER TABLE t ADD a INT, DROP PARTITION p", "CREATE DATABASE d COMMENT 'a'"] {
+            assert_eq!(rewrite_for_replica(sql, SqlMode::default(), "").unwrap_err().code, 1235, "{sql}");
+        }
+    }
+}
