@@ -7,7 +7,7 @@ from pathlib import Path
 
 from servers import Borealis, MySql, mysql_home
 
-from . import charsets, events
+from . import charsets, events, schema_changes
 from .proxy import Proxy
 from .readers import (
     GTID_OPTIONS,
@@ -86,13 +86,14 @@ def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: 
 
 
 def run(cache: Path, kills: int, seed: int, *, is_quick: bool) -> str:
-    """A quick run leaves out Debezium, mysqlbinlog and most character sets."""
+    """A quick run leaves out Debezium, mysqlbinlog, most character sets and most scripts with schema changes."""
     kinds: list[type[Reader]] = [Replica, PythonReader]
     if not is_quick:
         kinds += [MysqlBinlog, Debezium]
     compared = compare_events(cache, is_quick=is_quick)
+    scripts = schema_changes.run(cache, PARAMETERS, seed, is_quick=is_quick)
     transactions = sum(follow(cache, mode, kinds, kills, seed) for mode in ("single-master", "multi-master"))
     return (
         f"{len(kinds)} clients end with equal rows after {transactions:,} transactions and {kills} kills in each mode; "
-        f"{compared} rows events equal MySQL's"
+        f"{compared} rows events equal MySQL's; a replica has equal rows after {scripts} scripts"
     )
