@@ -344,8 +344,8 @@ impl MysqlServer {
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         self.adopt_volume_settings(create)?;
         // A prepared XA transaction can block this, and only a client can end it.
-        let configure_log = |()| self.backend.sessions.configure_binary_log(Arc::default());
-        if let Err(error) = self.settings.synchronize().and_then(configure_log) {
+        let configure_log = || self.backend.sessions.configure_binary_log(Arc::default());
+        if let Err(error) = self.settings.with_stored_settings(configure_log) {
             tracing::warn!(%error, "cannot apply the cluster's settings yet; retrying in the background");
         }
         if self.database.is_empty() {

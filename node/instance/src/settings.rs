@@ -150,7 +150,19 @@ impl SettingsManager {
 
     /// Takes the stored settings if they are newer. Otherwise a writer stores its own.
     pub(crate) fn synchronize(&self) -> SqlResult<()> {
-        self.synchronize_state(&mut self.state.lock())
+        self.synchronize_state(&mut self.state.lock()).map(drop)
+    }
+
+    /// Synchronizes the settings and runs `action`, and repeats both if another writer has stored settings meanwhile.
+    pub(crate) fn with_stored_settings(&self, action: impl Fn() -> SqlResult<()>) -> SqlResult<()> {
+        for _ in 0..CONFLICT_RETRIES_MAX {
+            let revision = self.synchronize_state(&mut self.state.lock())?;
+            action()?;
+            if self.read_record()?.revision == revision {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether the settings turn the binary log on, or `None` unless this writer has the stored settings.
@@ -167,7 +179,8 @@ impl SettingsManager {
         self.volume.status().borrow().writer_slot.map(|(_, epoch)| epoch)
     }
 
-    fn synchronize_state(&self, state: &mut SettingsState) -> SqlResult<()> {
+    /// Returns the record's revision.
+    fn synchronize_state(&self, state: &mut SettingsState) -> SqlResult<u64> {
         let (catalog_version, epoch) = (self.store.catalog_version(), self.writer_epoch());
         let before = state.selection.settings.parameters.clone();
         let is_new_writer = epoch.is_some() && epoch != state.writer_epoch;
@@ -196,7 +209,7 @@ impl SettingsManager {
             requests_binary_log,
         });
         self.publish(state);
-        result.map(drop)
+        result
     }
 
     /// Returns the record's revision.
