@@ -46,7 +46,7 @@ public class Changes {
   private static void exitOnFailure(boolean success, String message, Throwable error) {
     if (!success) {
       System.err.println("Debezium has stopped: " + (error == null ? message : error.getMessage()));
-      System.err.println("See debezium.log. To start again with a new snapshot, delete offsets.dat and schema-history.dat.");
+      System.err.println("See debezium.log. For a new snapshot, delete offsets.dat and schema-history.dat.");
       Runtime.getRuntime().halt(1);
     }
   }
