@@ -32,9 +32,9 @@ pub enum RollbackOutcome {
 impl CatalogSession<'_> {
     /// Rolls back this session's own change. Returns true if another session had already rolled back a part of it.
     pub fn cancel(&self, change: &RunningChange, tables: impl Iterator<Item = u32>) -> bool {
-        // The KILL that has stopped the change must not stop its rollback too, which thus has the shorter timeout.
+        // The KILL that has stopped the change must not stop its rollback too.
         let options = TxnOptions { killed: Arc::default(), ..self.options.clone() };
-        let session = CatalogSession { options, definition_wait: self.wait, ..self.clone() };
+        let session = CatalogSession { options, ..self.clone() };
         let mut was_lost = false;
         for table in tables {
             match session.roll_back_if(table, |pending| change.owns(pending)) {
@@ -50,7 +50,9 @@ impl CatalogSession<'_> {
     /// Rolls back a table's change if its owner is gone. Unlike [`Self::poll_change`], it also waits for a commit of
     /// this instance that begins a change and is still undecided.
     pub fn roll_back_orphan(&self, table: u32) -> SqlResult<RollbackOutcome> {
-        self.roll_back_if(table, |pending| self.is_orphaned(table, pending))
+        // The caller's own open transaction may depend on the definition, which no deadlock detector would notice.
+        let session = CatalogSession { definition_wait: self.wait, ..self.clone() };
+        session.roll_back_if(table, |pending| self.is_orphaned(table, pending))
     }
 
     /// Like [`Self::roll_back_orphan`], but takes no lock while the change is running. A statement that waits for the

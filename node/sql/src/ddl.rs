@@ -51,6 +51,7 @@ use crate::events::last_run_key;
 use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
+pub(crate) use foreign_keys::renames_any_column;
 pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.
@@ -378,10 +379,7 @@ impl<'a> DdlExecutor<'a> {
         let missing = self.final_transaction(|executor, txn| {
             let (mut found, mut missing) = (Vec::new(), Vec::new());
             for name in tables {
-                let key = table_key(&name.database, &name.table);
-                let table: Option<TableDef> =
-                    txn.lock(&key, executor.wait)?.map(|row| decode(&row)).transpose()?;
-                match table {
+                match executor.catalog_session().lock_definition(txn, &name.database, &name.table)? {
                     Some(table) if table.view.is_some() == views => found.push(table),
                     Some(_) if views => {
                         return Err(SqlError::wrong_object_type(&name.database, &name.table, "VIEW"));
@@ -431,11 +429,9 @@ impl<'a> DdlExecutor<'a> {
         self.final_transaction(|executor, txn| {
             for (from, to) in pairs {
                 // RENAME TABLE also renames views.
-                let row = txn.lock(&table_key(&from.database, &from.table), executor.wait)?;
-                let old = decode_table_definition(row, from)?;
-                if old.temporary.is_some() {
-                    return Err(SqlError::no_such_table(&from.database, &from.table));
-                }
+                let old = executor.catalog_session().lock_definition(txn, &from.database, &from.table)?;
+                let old = old.filter(|table| table.temporary.is_none());
+                let old = old.ok_or_else(|| SqlError::no_such_table(&from.database, &from.table))?;
                 check_not_changing(&old)?;
                 let mut table = old.clone();
                 executor.assign_table_name(txn, &mut table, to)?;
@@ -458,7 +454,9 @@ impl<'a> DdlExecutor<'a> {
         if txn.get(&database_key(&to.database), ReadMode::Share)?.is_none() {
             return Err(SqlError::unknown_database(&to.database));
         }
-        if table.temporary.is_none() && txn.lock(&table_key(&to.database, &to.table), self.wait)?.is_some() {
+        if table.temporary.is_none()
+            && self.catalog_session().lock_definition(txn, &to.database, &to.table)?.is_some()
+        {
             return Err(SqlError::table_exists(&to.table));
         }
         if table.database != to.database && !table.triggers.is_empty() {

@@ -195,6 +195,22 @@ fn schema_change_gets_its_turn_while_another_instance_alters_the_table_without_p
 }
 
 #[test]
+fn write_that_waits_for_a_change_which_waits_for_its_transaction_is_a_deadlock() {
+    let cluster = start(TestManifest { storage: 3, ..TestManifest::multi_master() });
+    let [mut writer, mut changer] = ["it-0"; 2].map(|name| cluster.connect_with_long_timeout(name));
+    run_all(&mut writer, "CREATE TABLE grandchild (id INT, FOREIGN KEY (id) REFERENCES child (id))");
+    // The insert depends on the definition of `child`, which the rename must update.
+    run_all(&mut writer, "INSERT INTO child VALUES (1); BEGIN; INSERT INTO grandchild VALUES (1)");
+    scope(|threads| {
+        threads.spawn(|| run(&mut changer, "ALTER TABLE t RENAME COLUMN id TO k, ADD INDEX (n)"));
+        let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock'";
+        poll(DEFAULT_TIMEOUT, || (query_value(&mut writer, waiting) == 1).then_some(()))
+            .expect("the change waits");
+        assert_eq!(error_code(&writer.query_drop("INSERT INTO child VALUES (2)")), Some(1213));
+    });
+}
+
+#[test]
 fn writer_without_a_write_quorum_is_replaced() {
     let cluster = start(TestManifest::single_master());
     for nodes in [&STORAGE[3..], &STORAGE[..]] {

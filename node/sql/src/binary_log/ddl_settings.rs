@@ -129,7 +129,10 @@ fn without_repeated_checks(mode: SqlMode, change: &DefinitionChange) -> SqlMode 
     let changes_type = change.columns().any(|(before, column)| {
         before.is_some_and(|it| std::mem::discriminant(&it.ty) != std::mem::discriminant(&column.ty))
     });
-    if changes_type {
+    // A copy also computes the virtual columns, which Borealis may never have done for these rows.
+    let copies_virtual_columns = change.new.columns.iter().any(ColumnDef::is_virtual)
+        && change.columns().any(|(before, column)| before.is_some_and(|it| it.ty != column.ty));
+    if changes_type || copies_virtual_columns {
         mode.difference(SqlMode::STRICT_ALL_TABLES.union(SqlMode::STRICT_TRANS_TABLES))
     } else {
         mode

@@ -1,10 +1,11 @@
 //! Refuses the tables and rows that Borealis could store, but that would stop a MySQL replica.
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
+use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, ForeignKey, TableDef};
 use node_sql_catalog::plan::AlterAction;
 use node_sql_catalog::storage::encoding::{ROW_INDEX, index_range};
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_functions::is_session_dependent;
+use node_sql_parser::referenced_column_names;
 use node_sql_types::charset::Charset;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
@@ -35,6 +36,9 @@ pub(super) fn check_definition(
     if change.old.as_deref().is_none_or(|old| check_innodb_limits(old).is_ok()) {
         check_innodb_limits(&change.new)?;
     }
+    if change.old.as_deref().is_none_or(|old| check_referential_actions(old).is_ok()) {
+        check_referential_actions(&change.new)?;
+    }
     let is_disallowed = |name: &str| is_session_dependent(name) && !ALLOWED_IN_DEFAULTS.contains(&name);
     if let Some(name) = find_call(change.new_defaults(), is_disallowed)? {
         let text = format!("A default value expression cannot call {name}() while the binary log is on");
@@ -63,6 +67,27 @@ pub(super) fn check_definition(
     let rows = index_range(change.new.id, ROW_INDEX);
     if adds_required_geometry && !txn.scan(&rows, false, 1, ReadMode::Latest)?.is_empty() {
         return Err(SqlError::new(1138, "Invalid use of NULL value"));
+    }
+    Ok(())
+}
+
+/// MySQL allows no CHECK constraint on a column that a foreign key's action assigns to.
+fn check_referential_actions(table: &TableDef) -> SqlResult<()> {
+    let assigns =
+        |key: &&ForeignKey| key.on_delete == "SET NULL" || ["SET NULL", "CASCADE"].contains(&&*key.on_update);
+    for key in table.foreign_keys.iter().filter(assigns) {
+        for check in &table.checks {
+            let used = referenced_column_names(&check.expression)?;
+            if let Some(column) =
+                key.columns.iter().find(|own| used.iter().any(|name| name.eq_ignore_ascii_case(own)))
+            {
+                let text = format!(
+                    "Column '{column}' cannot be used in a check constraint '{}': needed in a foreign key constraint '{}' referential action.",
+                    check.name, key.name
+                );
+                return Err(SqlError::new(3823, text));
+            }
+        }
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use node_binlog::{Change, Origin, QueryEvent};
 use node_sql_catalog::binary_log::is_logging;
-use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::plan::{AlterAction, Ddl, PartitionChange, TableName};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::schema::partitions::PartitionMethod;
@@ -69,7 +69,12 @@ impl LoggedDdl {
                 check_charset_conversion(change)?;
             }
         }
-        let event = self.event_without_text(change, &engine.context.session.lock())?;
+        let mut event = self.event_without_text(change, &engine.context.session.lock())?;
+        // The foreign keys have been validated. With the checks, MySQL refuses to copy a table and change their columns.
+        if let Some(old) = change.and_then(|change| change.old.as_ref()) {
+            event.checks_foreign_keys &=
+                old.foreign_keys.is_empty() && engine.schema_view().referencing_foreign_keys(old)?.is_empty();
+        }
         // A transaction that has used an old definition must precede this statement in the log, so the statement
         // may commit only if it has seen all of them.
         let tables = self.targets.iter().map(|name| table_key(&name.database, &name.table));

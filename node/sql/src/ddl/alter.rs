@@ -220,6 +220,9 @@ impl DdlExecutor<'_> {
             AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks, self.strict);
         algorithm.check_requested_clauses(actions)?;
         let copied = algorithm.copies_rows();
+        if copied && table.is_logged {
+            self.check_renames_in_copy(&table, actions)?;
+        }
         // A copy validates the values of virtual columns.
         let needs_rebuild = needs_rebuild || copied && draft.computes_columns_on_read();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
@@ -363,6 +366,7 @@ impl DdlExecutor<'_> {
         new: &mut TableDef,
         request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
+        self.check_new_constraint_names(old, new)?;
         self.carry_over_auto_increment(txn, old, new, request)?;
         if new.id != old.id
             && let Some(statistics) = StoredStatistics::load(old.id, &**self.store)?

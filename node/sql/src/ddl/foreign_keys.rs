@@ -7,6 +7,7 @@ use node_schema_change::RowBatches;
 use node_sql_catalog::catalog::{
     ForeignKey, IndexDef, ReferencingForeignKey, TableDef, check_identifier_length, column_ordinals,
 };
+use node_sql_catalog::plan::AlterAction;
 use node_sql_catalog::schema::partitions::Partitioning;
 use node_sql_catalog::storage::catalog_rows::{
     all_tables_range, decode, definition_key, matches_table_version, scan_all,
@@ -103,6 +104,19 @@ pub(super) fn references_table(key: &ForeignKey, table: &TableDef) -> bool {
     key.parent_database == table.database && key.parent_table == table.name
 }
 
+/// Returns whether an ALTER TABLE gives one of the columns another name.
+pub(crate) fn renames_any_column(actions: &[AlterAction], columns: &[String]) -> bool {
+    actions.iter().any(|action| {
+        let (old_name, new_name) = match action {
+            AlterAction::RenameColumn { old_name, new_name } => (old_name, new_name),
+            AlterAction::ModifyColumn { old_name, column, .. } => (old_name, &column.name),
+            _ => return false,
+        };
+        !old_name.eq_ignore_ascii_case(new_name)
+            && columns.iter().any(|name| name.eq_ignore_ascii_case(old_name))
+    })
+}
+
 fn index_needed_by_foreign_key_error(index: &IndexDef) -> SqlError {
     let text = format!("Cannot drop index '{}': needed in a foreign key constraint", index.name);
     SqlError::new(1553, text)
@@ -124,11 +138,26 @@ fn are_types_compatible(one: &ColumnType, other: &ColumnType) -> bool {
     }
 }
 
+/// Returns whether two ENUM or SET types number their common members differently. MySQL's foreign keys compare the
+/// numbers, and those of Borealis compare the members.
+fn has_other_member_order(one: &ColumnType, other: &ColumnType) -> bool {
+    use ColumnType::{Enum, Set};
+    match (one, other) {
+        (
+            Enum { labels, .. } | Set { labels, .. },
+            Enum { labels: others, .. } | Set { labels: others, .. },
+        ) => labels.iter().zip(others).any(|(label, other)| label != other),
+        _ => false,
+    }
+}
+
 /// Fails with 3780 if the referencing and referenced columns have incompatible types.
 fn check_types(child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
     for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
         let (Some(own), Some(other)) = (child.column(column), parent.column(referenced)) else { continue };
-        if !are_types_compatible(&child.columns[own].ty, &parent.columns[other].ty) {
+        let (own, other) = (&child.columns[own].ty, &parent.columns[other].ty);
+        let is_logged = child.is_logged || parent.is_logged;
+        if !are_types_compatible(own, other) || is_logged && has_other_member_order(own, other) {
             let text = format!(
                 "Referencing column '{column}' and referenced column '{referenced}' in foreign key constraint '{}' are incompatible.",
                 key.name
@@ -252,6 +281,9 @@ impl DdlExecutor<'_> {
             for reference in self.catalog.referencing_foreign_keys(parent)?.iter() {
                 let key = reference.key();
                 self.check_unique_parent_key(key, parent)?;
+                if is_logged {
+                    check_types(&reference.table, key, parent)?;
+                }
                 if is_logged
                     && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
                 {
@@ -302,9 +334,48 @@ impl DdlExecutor<'_> {
 
     /// Checks that the column types on both sides of a foreign key are compatible, unless
     /// `foreign_key_checks` is off. Turning it off lets users alter the child and parent tables one after the
-    /// other.
+    /// other, but a MySQL replica would refuse that.
     fn check_changed_types(&self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
-        if self.foreign_key_checks { check_types(child, key, parent) } else { Ok(()) }
+        if self.foreign_key_checks || child.is_logged { check_types(child, key, parent) } else { Ok(()) }
+    }
+
+    /// Refuses to rename a column of a foreign key in a statement for which MySQL copies the table, as MySQL does.
+    pub(super) fn check_renames_in_copy(&self, table: &TableDef, actions: &[AlterAction]) -> SqlResult<()> {
+        let children = self.catalog.referencing_foreign_keys(table)?;
+        let own = table.foreign_keys.iter().map(|key| &key.columns);
+        let mut columns = own.chain(children.iter().map(|child| &child.key().parent_columns));
+        if !columns.any(|columns| renames_any_column(actions, columns)) {
+            return Ok(());
+        }
+        let text = "ALGORITHM=COPY is not supported. Reason: Columns participating in a foreign key are renamed. Try ALGORITHM=INPLACE.";
+        Err(SqlError::new(1846, text))
+    }
+
+    /// Fails if another table has taken the name of a new constraint while the change was running.
+    pub(super) fn check_new_constraint_names(&self, old: &TableDef, new: &TableDef) -> SqlResult<()> {
+        let has_key = |table: &TableDef, name: &str| {
+            table.foreign_keys.iter().any(|key| key.name.eq_ignore_ascii_case(name))
+        };
+        let has_check = |table: &TableDef, name: &str| {
+            table.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name))
+        };
+        let keys: Vec<_> =
+            new.foreign_keys.iter().map(|key| &key.name).filter(|name| !has_key(old, name)).collect();
+        let checks: Vec<_> =
+            new.checks.iter().map(|check| &check.name).filter(|name| !has_check(old, name)).collect();
+        if keys.is_empty() && checks.is_empty() || new.temporary.is_some() {
+            return Ok(());
+        }
+        let tables = self.catalog.permanent_tables(&new.database)?;
+        for other in tables.iter().filter(|other| other.id != old.id) {
+            if let Some(name) = keys.iter().find(|name| has_key(other, name)) {
+                return Err(SqlError::fk_dup_name(name));
+            }
+            if let Some(name) = checks.iter().find(|name| has_check(other, name)) {
+                return Err(SqlError::check_constraint_dup_name(name));
+            }
+        }
+        Ok(())
     }
 
     /// Updates and validates a table's own constraints after its definition has changed.

@@ -10,6 +10,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use super::locks::ddl_targets;
+use crate::ddl::renames_any_column;
 
 /// The locks of one DDL statement. Dropping the value releases them.
 pub(super) struct DdlLocks {
@@ -23,18 +24,19 @@ pub(super) fn parent_name(key: &ForeignKey) -> TableName {
 }
 
 impl Session {
-    /// Locks the tables that a DDL statement changes, and the parent tables of its new foreign keys. Then waits until
+    /// Locks the tables that a DDL statement changes, and those whose stored definitions it updates. Then waits until
     /// no other instance is changing them.
     pub(super) fn lock_ddl_targets(&mut self, ddl: &Ddl) -> SqlResult<DdlLocks> {
         if self.explicit_locks.has_global_read_lock() {
             return Err(SqlError::conflicting_read_lock());
         }
         self.lock_new_names_in_cluster(ddl)?;
-        let (changed, parents) = (self.tables_changed_by(ddl)?, self.parents_of_new_keys(ddl)?);
-        let cluster = self.lock_ddl_targets_in_cluster(ddl, &changed, &parents)?;
+        let (changed, mut related) = (self.tables_changed_by(ddl)?, self.parents_of_new_keys(ddl)?);
+        let cluster = self.lock_ddl_targets_in_cluster(ddl, &changed, &related)?;
+        related.extend(self.children_of_renamed_tables(ddl)?);
         // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.
         let modes: BTreeMap<(&str, &str), MetadataLockMode> =
-            (parents.iter().map(|it| (it, MetadataLockMode::Alter)))
+            (related.iter().map(|it| (it, MetadataLockMode::Alter)))
                 .chain(changed.iter().map(|it| (it, MetadataLockMode::Exclusive)))
                 .map(|(name, mode)| ((&*name.database, &*name.table), mode))
                 .collect();
@@ -102,6 +104,26 @@ impl Session {
             _ => {}
         }
         Ok(all)
+    }
+
+    /// Returns the tables whose foreign keys name a table or column that the statement renames.
+    fn children_of_renamed_tables(&self, ddl: &Ddl) -> SqlResult<Vec<TableName>> {
+        let actions = match ddl {
+            Ddl::Rename(_) => &[][..],
+            Ddl::Alter { actions, .. } => actions,
+            _ => return Ok(Vec::new()),
+        };
+        let (view, names, mut children) = (self.schema_view(), ddl_targets(ddl), Vec::new());
+        let renames_table = names.len() > 1;
+        for name in &names {
+            let Some(table) = view.permanent_table(&name.database, &name.table)? else { continue };
+            for child in view.referencing_foreign_keys(&table)?.iter() {
+                if renames_table || renames_any_column(actions, &child.key().parent_columns) {
+                    children.push(TableName::from_table(&child.table));
+                }
+            }
+        }
+        Ok(children)
     }
 
     /// Returns the tables to which the statement adds a reference, which updates their stored definitions.

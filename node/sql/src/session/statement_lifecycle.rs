@@ -7,6 +7,7 @@ use node_locks::memory_budget;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::session::retry::RetryBudget;
+use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode};
 use node_sql_catalog::status::StatusCounter;
 use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
 use node_sql_parser::lexer::unexpected_parameter_error;
@@ -186,9 +187,24 @@ impl Session {
     /// Waits until a statement can be retried.
     pub(super) fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {
         match reason {
-            RetryReason::TableInDdl(table) => self.wait_for_table(table),
+            RetryReason::TableInDdl(table) => {
+                self.wait_for_local_change(table).map_err(|error| self.abort_statement(error))?;
+                self.wait_for_table(table)
+            }
             RetryReason::StalePlan => Ok(()),
         }
+    }
+
+    /// In a transaction that holds locks, waits for this instance's change of a table in the metadata lock manager.
+    /// The change may be waiting for those locks, and only the manager detects that deadlock.
+    fn wait_for_local_change(&self, table: u32) -> SqlResult<()> {
+        if self.engine.metadata_lock_count() > 0
+            && let Some(table) = self.schema_view().permanent_table_by_id(table)?
+        {
+            let key = MetadataLockKey::table(&table.database, &table.name);
+            self.engine.acquire_explicit_locks(&[(key, MetadataLockMode::Write)])?;
+        }
+        Ok(())
     }
 
     pub(super) fn metadata_lock_timeout(&self) -> Duration {

@@ -4,7 +4,6 @@
 
 use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef};
 use node_sql_frontend::type_class;
-use node_sql_types::collation::CollationRule;
 use node_sql_types::types::{ColumnType, Value};
 
 /// Returns the indexes that InnoDB may cluster the table by. It takes the first in an order that depends on the
@@ -39,7 +38,8 @@ pub(super) fn is_rebuild_repeatable(old: &TableDef, new: &TableDef, sources: &[O
 }
 
 /// Returns whether the stored generated columns with an unchanged definition have kept their values. MySQL computes
-/// them again only with some of its algorithms.
+/// them again only with some of its algorithms. Strings must have kept their trailing spaces too, which MySQL
+/// refuses to cut in strict mode.
 pub(super) fn keeps_stored_values(
     (old, old_row): (&TableDef, &[Value]),
     (new, new_row): (&TableDef, &[Value]),
@@ -47,18 +47,25 @@ pub(super) fn keeps_stored_values(
 ) -> bool {
     new.columns.iter().zip(sources).zip(new_row).all(|((column, source), value)| {
         let is_stored = column.generated.as_ref().is_some_and(|by| by.stored);
-        source.is_none_or(|at| !is_stored || old_row[at] == *value || old.columns[at] != *column)
+        let is_varchar =
+            |column: &ColumnDef| matches!(column.ty, ColumnType::VarChar { .. } | ColumnType::Text { .. });
+        source.is_none_or(|at| {
+            let before = &old.columns[at];
+            old_row[at] == *value
+                || !(is_stored && before == column || is_varchar(before) && is_varchar(column))
+        })
     })
 }
 
 /// MySQL has its own rule for each other type that becomes or replaces a BIT or a YEAR, and for a value that is not a
-/// string and becomes an ENUM or a SET.
+/// string and becomes an ENUM or a SET. It also formats floating-point numbers differently.
 fn is_conversion_repeatable(old: &ColumnType, new: &ColumnType) -> bool {
     use ColumnType::{Bit, Enum, Set, Year};
     match (old, new) {
         (Bit(_), Bit(_)) | (Year, Year) => true,
         (Bit(_) | Year, _) | (_, Bit(_) | Year) => false,
         (_, Enum { .. } | Set { .. }) => !type_class(old).is_number() && !type_class(old).is_temporal(),
+        (ColumnType::Float { .. } | ColumnType::Double { .. }, _) => type_class(new).is_number(),
         _ => true,
     }
 }
@@ -67,11 +74,8 @@ fn is_numbering_repeatable(old: &TableDef) -> bool {
     let [key] = clustering_candidates(old)[..] else { return false };
     let has_mysql_order = |column: &usize| match &old.columns[*column].ty {
         ColumnType::Enum { .. } | ColumnType::Set { .. } => false,
-        ty => ty.collation().is_none_or(|collation| match collation.rule() {
-            CollationRule::Unicode(_) => true,
-            CollationRule::Binary | CollationRule::BinaryPad => collation.info().charset.starts_with("utf8"),
-            _ => false,
-        }),
+        // The older collations pad with spaces, which MySQL sorts after a control character such as a tab.
+        ty => ty.collation().is_none_or(|it| ["utf8mb4_0900_ai_ci", "utf8mb4_0900_bin"].contains(&it.name())),
     };
     // InnoDB reads one partition after another, and may continue the counter of an earlier column.
     old.partitioning.is_none()

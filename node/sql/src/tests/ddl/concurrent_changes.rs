@@ -157,6 +157,40 @@ fn deadlock_through_the_definition_of_a_related_table_aborts_the_transaction() {
 }
 
 #[test]
+fn rename_that_waits_for_one_child_makes_changes_of_another_queue() {
+    let server = new_server();
+    let (mut writer, mut renamer, mut dropper) = (server.client(), server.client(), server.client());
+    writer.run("CREATE TABLE b (id INT, FOREIGN KEY (id) REFERENCES p (id)); BEGIN; DELETE FROM c");
+    thread::scope(|scope| {
+        scope.spawn(|| renamer.run("RENAME TABLE p TO q"));
+        wait_for_waiters(&server, 1);
+        scope.spawn(|| dropper.run("DROP TABLE b"));
+        wait_for_waiters(&server, 2);
+        assert_eq!(writer.error("SELECT * FROM b").0, 1213);
+    });
+    assert_eq!(writer.rows("SHOW TABLES"), "c q r");
+}
+
+#[test]
+fn constraint_name_that_is_taken_during_a_rebuild_is_refused() {
+    let (statement, other) =
+        ("ALTER TABLE p ADD CONSTRAINT k CHECK (v > 0)", "ALTER TABLE c ADD CONSTRAINT k CHECK (id > 0)");
+    for point in 0.. {
+        let server = new_server();
+        let (mut client, mut other_client) = (server.client(), server.client());
+        if interrupt(point, move || drop(other_client.try_run(other)), || client.try_run(statement)).is_none()
+        {
+            break;
+        }
+        assert_eq!(
+            client.rows("SELECT COUNT(*) FROM information_schema.check_constraints"),
+            "1",
+            "at {point}"
+        );
+    }
+}
+
+#[test]
 fn rebuild_keeps_a_renamed_column_in_a_reference_to_its_own_table() {
     let mut client = TestServer::new().client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES t (id))");

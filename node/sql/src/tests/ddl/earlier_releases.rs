@@ -73,7 +73,7 @@ fn assert_status_names(server: &TestServer, expected: &[&str]) {
             return;
         }
         assert!(Instant::now() < deadline, "{warnings:?} instead of {expected:?}");
-        std::thread::sleep(Duration::from_millis(10));
+        std::thread::park_timeout(Duration::from_millis(10));
     }
 }
 
