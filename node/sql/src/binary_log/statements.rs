@@ -17,6 +17,7 @@ use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_types::error::SqlResult;
+use node_sql_types::literals::quote_string;
 
 use super::ddl_settings::{
     for_stored_definition, has_unrepeatable_expression, with_client_text, with_utf8_text,
@@ -71,9 +72,15 @@ impl LoggedDdl {
         }
         let mut event = self.event_without_text(change, &engine.context.session.lock())?;
         // The foreign keys have been validated. With the checks, MySQL refuses to copy a table and change their columns.
-        if let Some(old) = change.and_then(|change| change.old.as_ref()) {
-            event.checks_foreign_keys &=
-                old.foreign_keys.is_empty() && engine.schema_view().referencing_foreign_keys(old)?.is_empty();
+        let mut child_reloads = Vec::new();
+        if let Some(DefinitionChange { old: Some(old), new }) = change {
+            let children = engine.schema_view().referencing_foreign_keys(old)?;
+            event.checks_foreign_keys &= old.foreign_keys.is_empty() && children.is_empty();
+            if self.targets.len() > 1 && self.actions().len() > 1 {
+                let tables =
+                    children.iter().map(|child| if child.table.id == old.id { new } else { &child.table });
+                child_reloads.extend(tables.map(|child| reload_event(&event, child)));
+            }
         }
         // A transaction that has used an old definition must precede this statement in the log, so the statement
         // may commit only if it has seen all of them.
@@ -111,6 +118,7 @@ impl LoggedDdl {
             }
         }
         drop(session);
+        events.extend(child_reloads);
         events.iter().try_for_each(|event| txn.log(origin, &Change::Statement(event)))?;
         replaced.map_or(Ok(()), |table| log_all_rows(txn, engine, table))
     }
@@ -136,6 +144,14 @@ impl LoggedDdl {
             Some(CopiedRows::Unrepeatable) => Ok(true),
         }
     }
+}
+
+/// Returns a statement that only makes InnoDB load a table again. After one ALTER TABLE has rebuilt and renamed a parent
+/// table, MySQL 8.0 still looks for it under the old name, so it refuses child rows and skips cascades.
+fn reload_event(event: &QueryEvent, table: &TableDef) -> QueryEvent {
+    let name = qualified_name(&table.database, &table.name);
+    let text = format!("ALTER TABLE {name} COMMENT {}", quote_string(&table.comment));
+    with_utf8_text(for_stored_definition(event.clone(), &table.database), text)
 }
 
 fn log_all_rows(txn: &mut dyn StoreTxn, engine: &QueryEngine, table: &TableDef) -> SqlResult<()> {

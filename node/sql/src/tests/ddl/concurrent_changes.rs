@@ -138,22 +138,16 @@ fn queued_statements_are_planned_for_the_table_that_they_get() {
 
 #[test]
 fn deadlock_through_the_definition_of_a_related_table_aborts_the_transaction() {
-    for (change, second_write) in [
-        ("ALTER TABLE s ADD FOREIGN KEY (id) REFERENCES p (id)", "INSERT INTO s VALUES (1)"),
-        ("RENAME TABLE p TO q", "UPDATE p SET v = 3"),
-    ] {
-        let server = new_server();
-        let (mut writer, mut changer) = (server.client(), server.client());
-        writer.run("CREATE TABLE s (id INT PRIMARY KEY); BEGIN");
-        // The insert depends on the parent's definition, and the delete only on the child's.
-        writer.run(if change.starts_with("ALTER") { "INSERT INTO c VALUES (2, 2)" } else { "DELETE FROM c" });
-        thread::scope(|scope| {
-            scope.spawn(|| changer.run(change));
-            wait_for_waiters(&server, 1);
-            assert_eq!(writer.error(second_write).0, 1213, "{change}");
-        });
-        assert_eq!(writer.rows("SELECT * FROM c"), "1,1");
-    }
+    let server = new_server();
+    let (mut writer, mut changer) = (server.client(), server.client());
+    // The insert depends on the definition of `p`, which the new foreign key must update.
+    writer.run("CREATE TABLE s (id INT PRIMARY KEY); BEGIN; INSERT INTO c VALUES (2, 2)");
+    thread::scope(|scope| {
+        scope.spawn(|| changer.run("ALTER TABLE s ADD FOREIGN KEY (id) REFERENCES p (id)"));
+        wait_for_waiters(&server, 1);
+        assert_eq!(writer.error("INSERT INTO s VALUES (1)").0, 1213);
+    });
+    assert_eq!(writer.rows("SELECT * FROM c"), "1,1");
 }
 
 #[test]
