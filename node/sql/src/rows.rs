@@ -95,7 +95,6 @@ pub(crate) fn with_txn<T>(
     Ok(body(&mut **txn)?)
 }
 
-/// Returns error 1062 for a row that duplicates a key of `index`.
 /// Deletes a row and its index entries.
 pub(crate) fn delete_row(
     txn: &mut dyn StoreTxn,
