@@ -217,6 +217,13 @@ fn writer_crash_during_volume_upgrade_leaves_data_correct() {
     );
 }
 
+/// Returns the position at the start of a new file. The writer would soon close a released file itself, for its age.
+fn start_new_log_file(client: &mut mysql::Conn) -> (String, u32) {
+    binary_log::position(client);
+    run(client, "FLUSH BINARY LOGS");
+    binary_log::position(client)
+}
+
 #[test]
 fn binary_log_can_be_turned_on_for_every_release() {
     if !are_installed(&["mysql", "xz"]) {
@@ -228,7 +235,7 @@ fn binary_log_can_be_turned_on_for_every_release() {
             &file(&format!("{release}.tar.xz")),
         );
         let (mut client, writer) = (cluster.connect("cluster"), cluster.writer());
-        let start = binary_log::position(&mut client);
+        let start = start_new_log_file(&mut client);
         let is_upgraded =
             || cluster.http(&writer, "/v1/status").contains("\"outdated_tables\":0").then_some(());
         poll(DEFAULT_TIMEOUT, is_upgraded).expect("all tables are rewritten");
@@ -250,7 +257,7 @@ fn released_binary_log_stays_readable_and_is_continued() {
         &file("352d208.tar.xz"),
     );
     let mut client = cluster.connect("cluster");
-    let end = binary_log::position(&mut client);
+    let end = start_new_log_file(&mut client);
     run(&mut client, "CREATE USER cdc");
     run(&mut client, "GRANT REPLICATION SLAVE ON *.* TO cdc");
     let next = binary_log::shown(&mut client, &end, "Gtid");
