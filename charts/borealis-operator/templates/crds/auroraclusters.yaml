@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "929525dd51335f05" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "c7089f896f50582f" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "929525dd51335f05"
+    borealis.dev/fingerprint: "c7089f896f50582f"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
