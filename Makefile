@@ -22,7 +22,7 @@ stage := .ci/stage.py
 build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release,-p workspace-features)
 tests := cargo test --workspace --quiet --no-fail-fast
 # The test targets come from the file names, so that no new one is left out. Those named `it` start servers.
-test_directories := $(patsubst %/Cargo.toml,%/tests,$(wildcard */Cargo.toml node/*/Cargo.toml node/sql/*/Cargo.toml))
+test_directories := $(patsubst %/Cargo.toml,%/tests,$(wildcard */Cargo.toml node/*/Cargo.toml node/*/*/Cargo.toml))
 test_files := $(wildcard $(test_directories:=/*.rs) $(test_directories:=/*/main.rs))
 test_targets := $(sort $(basename $(notdir $(test_files:/main.rs=))))
 unit_tests := $(tests) --lib --bins $(addprefix --test ,$(filter-out it simulation,$(test_targets)))

@@ -53,7 +53,7 @@ def play_answers(_tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
     return Outcome(len(wrong) - len(failed), failed)
 
 
-SUITES["answers"] = ("statements with recorded MySQL results, in node/sql/answers", play_answers)
+SUITES["answers"] = ("statements with recorded MySQL results, in node/sql/executor/answers", play_answers)
 SUITES["applications"] = (
     "Hibernate, Flyway, Liquibase, Flowable, Keycloak, WordPress, Ghost and Directus, run by test programs",
     applications,

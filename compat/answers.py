@@ -1,4 +1,4 @@
-"""Plays node/sql/answers: statements with what MySQL says to them, each file over a database of its own.
+"""Plays node/sql/executor/answers: statements with what MySQL says to them, each file over a database of its own.
 
 The form is that of sqllogictest; the cells of a row stand apart by tabs, and a blank line ends a record.
 """
@@ -12,7 +12,7 @@ import pymysql
 from pymysql.constants import CLIENT, FIELD_TYPE
 from servers import ADMINISTRATOR, ROOT, Login
 
-FILES = ROOT / "node/sql/answers"
+FILES = ROOT / "node/sql/executor/answers"
 # What is there before a file is played; others may have been left by the one before.
 OWN_DATABASES = {"information_schema", "mysql", "performance_schema", "sys", "app"}
 ESCAPES = {"\\": "\\\\", "\n": "\\n", "\r": "\\r", "\t": "\\t", "\0": "\\0"}

@@ -1,6 +1,6 @@
 """The privilege matrix: each set of grants against each statement and system table.
 
-MySQL's results are recorded in node/sql/src/tests/access_control/privileges.tsv, which a test of node-sql replays without a MySQL.
+MySQL's results are recorded in node/sql/executor/src/tests/access_control/privileges.tsv, which a test of node-sql replays without a MySQL.
 """
 
 import itertools
@@ -17,7 +17,7 @@ from servers import ROOT, Login
 from privileges.accounts import ACCOUNTS, Account
 
 HERE = Path(__file__).parent
-RECORDED = ROOT / "node/sql/src/tests/access_control/privileges.tsv"
+RECORDED = ROOT / "node/sql/executor/src/tests/access_control/privileges.tsv"
 SYSTEM_TABLES = ROOT / "node/sql/frontend/src/system_tables/tables.txt"
 VARIABLES = ROOT / "node/sql/catalog/src/variables/table.txt"
 RESET = "DROP USER tested, carrier; CREATE USER tested; CREATE ROLE carrier"

@@ -1,4 +1,4 @@
-"""Prints node/aws/src/model.txt: the request fields of the served actions, according to AWS's service models.
+"""Prints node/control/aws/src/model.txt: the request fields of the served actions, according to AWS's service models.
 
 To update that file, run this script with the Python that e2e/aws/client.sh installs.
 """
@@ -9,7 +9,7 @@ from pathlib import Path
 import botocore.session
 from botocore.model import OperationModel, Shape
 
-SOURCES = Path(__file__).parents[2] / "node/aws/src"
+SOURCES = Path(__file__).parents[2] / "node/control/aws/src"
 HEADER = """\
 # Generated from AWS's service models by e2e/aws/service_model.py. Do not edit.
 # Each action is followed by its request fields: the name on the wire, the type or the allowed values, and the path of

@@ -43,7 +43,7 @@ mod single_master;
 mod snapshots;
 mod storage;
 mod stress;
-#[path = "../../storage/tests/nodes/tmpfs.rs"]
+#[path = "../../replication/storage/tests/nodes/tmpfs.rs"]
 mod tmpfs;
 mod transcripts;
 mod variables;

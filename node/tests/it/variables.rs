@@ -95,7 +95,7 @@ const NEW_DATABASE: &str = "DROP DATABASE IF EXISTS other; CREATE DATABASE other
     SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'other'";
 
 const LOG_TESTS: &str = include_str!("binary_log.rs");
-const PARAMETER_TESTS: &str = include_str!("../../sql/src/tests/compatibility/parameters.rs");
+const PARAMETER_TESTS: &str = include_str!("../../sql/executor/src/tests/compatibility/parameters.rs");
 
 type Scenario = fn(&PlaygroundFixture);
 
@@ -153,7 +153,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     ),
     (
         &["borealis_autocommit_retries"],
-        include_str!("../../sql/src/tests/concurrency/transactions.rs"),
+        include_str!("../../sql/executor/src/tests/concurrency/transactions.rs"),
         "commit_conflict_is_retried_only_for_autocommit_statements",
     ),
     (
@@ -169,7 +169,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     (&["borealis_row_locks"], include_str!("row_locks.rs"), "row_locks_make_sessions_on_other_writers_wait"),
     (
         &["max_allowed_packet"],
-        include_str!("../../sql/src/tests/robustness/limits.rs"),
+        include_str!("../../sql/executor/src/tests/robustness/limits.rs"),
         "function_result_limit_follows_max_allowed_packet",
     ),
     (&["sql_log_bin"], LOG_TESTS, "only_commits_are_logged_and_positions_survive_a_failover"),
@@ -177,12 +177,12 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     (&["borealis_binlog_max_bytes"], LOG_TESTS, "stalled_reader_holds_back_neither_writes_nor_retention"),
     (
         &["borealis_binlog_retention_hours"],
-        include_str!("../../sql/src/session/binary_log_agent.rs"),
+        include_str!("../../sql/executor/src/session/binary_log_agent.rs"),
         "files_are_purged_after_the_retention_period",
     ),
     (
         &["borealis_engine_version", "restrict_fk_on_non_standard_key"],
-        include_str!("../../sql/src/tests/compatibility/engine_version.rs"),
+        include_str!("../../sql/executor/src/tests/compatibility/engine_version.rs"),
         "foreign_keys_need_a_unique_key",
     ),
     (&["authentication_policy"], PARAMETER_TESTS, "authentication_policy_rejects_other_plugins"),

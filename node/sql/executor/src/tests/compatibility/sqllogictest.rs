@@ -1,4 +1,4 @@
-//! Runs the sqllogictest files in `node/sql/answers`, each on its own server. `make compat` also runs them on
+//! Runs the sqllogictest files in `node/sql/executor/answers`, each on its own server. `make compat` also runs them on
 //! MySQL, to verify the expected results.
 
 use std::path::{Path, PathBuf};

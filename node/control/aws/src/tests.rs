@@ -264,7 +264,7 @@ impl TestClient {
 const CREATE: &str = "CreateDBCluster&DBClusterIdentifier=Shop&Engine=aurora-mysql&MasterUsername=boss&MasterUserPassword=secret-word";
 
 const SCALING: &str = "ServerlessV2ScalingConfiguration.";
-const MANUAL: &str = include_str!("../../../docs/reference/rds-api.md");
+const MANUAL: &str = include_str!("../../../../docs/reference/rds-api.md");
 
 fn signed_headers(service: &str) -> HeaderMap {
     let signed = format!(

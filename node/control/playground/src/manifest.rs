@@ -15,7 +15,7 @@ use crate::container::{ParameterError, ParameterValidator};
 use crate::data_dir::{DataDir, PlaygroundMetadata, command_hint};
 
 /// The manifest used when none is given.
-const DEFAULT_MANIFEST: &str = include_str!("../../../examples/single-master.yaml");
+const DEFAULT_MANIFEST: &str = include_str!("../../../../examples/single-master.yaml");
 
 /// The fields of `spec` that only the Kubernetes operator acts on.
 const KUBERNETES_ONLY_FIELDS: [&str; 8] = [
