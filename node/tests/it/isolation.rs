@@ -1,4 +1,4 @@
-//! Runs the tables of the manual's isolation page: the results of three sessions, step by step, at each
+//! Runs the tables of `node/tests/isolation.md`: the results of three sessions, step by step, at each
 //! isolation level. If MariaDB is installed, it must give the same results as a single instance.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_cod
 use crate::mariadb::MariaDb;
 use crate::prerequisites::are_installed;
 
-const PAGE: &str = include_str!("../../../docs/reference/isolation.md");
+const PAGE: &str = include_str!("../isolation.md");
 const WAITS: &str = "waits";
 /// The table cell for a session that is still blocked and cannot run a statement.
 const BUSY: &str = "–";
