@@ -11,7 +11,7 @@ use node_sql_catalog::catalog::{
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::plan::{RoleSelection, Show};
 use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
-use node_sql_parser::print::canonical_expression_text;
+use node_sql_frontend::canonical_expression_text;
 use node_sql_parser::table_option_order;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};

@@ -1,6 +1,7 @@
 //! Binding of CREATE TABLE, CREATE VIEW and ALTER TABLE: resolves names and collations, and enforces MySQL's
 //! rules for definitions.
 
+pub(crate) mod canonical_expression;
 pub(crate) mod canonical_view;
 pub(crate) mod columns;
 pub(crate) mod events;

@@ -36,6 +36,7 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, Value};
 
+pub use ddl::canonical_expression::canonical_expression_text;
 pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
 pub use ddl::stored_programs::{compile_routine, compile_trigger};
 pub use ddl::table_validation::{

@@ -1,6 +1,5 @@
 //! Properties of built-in functions that affect how a call is parsed or printed.
 
-use node_sql_functions::{ReturnType, Signature, signatures};
 use node_sql_types::keywords::FUNCTION_TOKENS;
 
 use crate::ast::{Expr, ExprKind};
@@ -72,21 +71,15 @@ impl AggregateOrWindowKind {
     }
 }
 
-/// Returns whether an expression is syntactically a boolean rather than a number. This matters because CHECK
-/// constraints must be boolean, and JSON distinguishes booleans from numbers.
-pub fn is_boolean_expr(expr: &Expr) -> bool {
+/// Returns whether an expression is a boolean rather than a number, or `None` for a call of a built-in function,
+/// whose signature decides.
+pub fn is_boolean_syntax(expr: &Expr) -> Option<bool> {
     use ExprKind::{Between, Bool, Exists, In, InQuery, IsBool, IsNull, Like, Not, Quantified, Regexp};
-    match &expr.kind {
+    Some(match &expr.kind {
         Bool(_) | Not(_) | IsNull(..) | IsBool(..) | In(..) | Between(..) | Like { .. } | Regexp(..) => true,
         InQuery(..) | Exists(_) | Quantified(..) => true,
         ExprKind::Binary(op, ..) => op.is_comparison() || op.is_logical(),
-        ExprKind::Function(call) => call.database.is_none() && returns_boolean(&call.name),
+        ExprKind::Function(call) if call.database.is_none() => return None,
         _ => false,
-    }
-}
-
-/// Returns whether a function's result is a boolean rather than a number.
-fn returns_boolean(name: &str) -> bool {
-    let is_boolean = |signature: &Signature| matches!(signature.return_type, ReturnType::Boolean);
-    matches!(name, "isnull" | "regexp_like" | "strcmp") || signatures().get(name).is_some_and(is_boolean)
+    })
 }

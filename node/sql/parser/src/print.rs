@@ -6,28 +6,25 @@ use node_sql_types::literals::{lower_hex, quote_identifier};
 use node_sql_types::types::ColumnType;
 
 use crate::ast::{BinaryOp, Expr, ExprKind, FunctionCall, Query};
-use crate::functions::is_boolean_expr;
+use crate::functions::is_boolean_syntax;
 
-/// Returns the canonical text of an expression in a table definition, or the original text if it cannot be
-/// printed.
-pub fn canonical_expression_text(text: &str) -> String {
-    crate::parse_expression_text(text)
-        .ok()
-        .and_then(|expr| print_definition_expr(&expr))
-        .unwrap_or_else(|| text.to_owned())
-}
-
-/// Prints an expression of a table definition. Returns `None` if it contains a subquery, aggregate or
-/// variable.
-pub fn print_definition_expr(expr: &Expr) -> Option<String> {
-    TableDefExprPrinter.print_expr(expr)
+/// Prints an expression of a table definition, so that its meaning does not depend on `sql_mode`. Returns `None` if
+/// it contains a subquery, aggregate or variable.
+pub(crate) fn print_definition_expr(expr: &Expr) -> Option<String> {
+    TableDefExprPrinter { is_boolean: is_boolean_syntax }.print_expr(expr)
 }
 
 /// Prints expressions in table definitions, with unqualified columns and with character set introducers on
 /// strings.
-struct TableDefExprPrinter;
+pub struct TableDefExprPrinter {
+    /// Implements [`ExprPrinter::is_boolean`].
+    pub is_boolean: fn(&Expr) -> Option<bool>,
+}
 
 impl ExprPrinter for TableDefExprPrinter {
+    fn is_boolean(&self, expr: &Expr) -> Option<bool> {
+        (self.is_boolean)(expr)
+    }
     fn print_column(&self, _: &[String], name: &str) -> Option<String> {
         Some(quote_identifier(name))
     }
@@ -46,6 +43,9 @@ impl ExprPrinter for TableDefExprPrinter {
 /// Prints expressions in canonical form. Implementations define how columns, strings and subqueries appear.
 /// Methods return `None` for constructs that cannot be printed.
 pub trait ExprPrinter {
+    /// Returns whether an expression is a boolean rather than a number, or `None` if the printer cannot tell. A
+    /// condition of unknown type is printed as it was written.
+    fn is_boolean(&self, expr: &Expr) -> Option<bool>;
     fn print_column(&self, qualifier: &[String], name: &str) -> Option<String>;
     fn print_string(&self, text: &str) -> String {
         quote_string(text)
@@ -198,7 +198,7 @@ pub trait ExprPrinter {
     /// Prints an expression in a boolean context, comparing it with 0 if it is not a predicate.
     fn print_condition(&mut self, expr: &Expr) -> Option<String> {
         let text = self.print_expr(expr)?;
-        Some(if is_boolean_expr(expr) { text } else { format!("(0 <> {text})") })
+        Some(if self.is_boolean(expr) == Some(false) { format!("(0 <> {text})") } else { text })
     }
 
     /// Prints the negation of an expression, pushing NOT inwards where that is equivalent.
@@ -219,7 +219,7 @@ pub trait ExprPrinter {
             ExprKind::Binary(op, left, right) if negate_comparison(*op).is_some() => {
                 self.print_binary(negate_comparison(*op)?, left, right)?
             }
-            ExprKind::Not(inner) => self.print_condition(inner)?,
+            ExprKind::Not(inner) if self.is_boolean(inner).is_some() => self.print_condition(inner)?,
             ExprKind::Exists(_) => format!("(not {})", self.print_expr(inner)?),
             ExprKind::InQuery(value, query, true) => {
                 self.print_quantified(BinaryOp::Equal, value, false, query)?
@@ -232,8 +232,8 @@ pub trait ExprPrinter {
             ExprKind::Function(call) if call.name == "isnull" && call.args.len() == 1 => {
                 self.print_is_null(&call.args[0], true)?
             }
-            _ if is_boolean_expr(inner) => format!("(not({}))", self.print_expr(inner)?),
-            _ => format!("(0 = {})", self.print_expr(inner)?),
+            _ if self.is_boolean(inner) == Some(false) => format!("(0 = {})", self.print_expr(inner)?),
+            _ => format!("(not({}))", self.print_expr(inner)?),
         })
     }
 

@@ -1,8 +1,8 @@
 //! The COLUMNS, STATISTICS and ST_GEOMETRY_COLUMNS system tables.
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef, TableStats};
+use node_sql_frontend::canonical_expression_text;
 use node_sql_geometry::SpatialReferenceSystem;
-use node_sql_parser::print::canonical_expression_text;
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnType, IntKind, StorageClass, Value};
 

@@ -14,7 +14,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType};
 
 use super::columns::check_column_name;
 use crate::binder::Binder;
-use crate::expression::functions::is_builtin;
+use crate::expression::functions::{is_boolean_expr, is_builtin};
 use crate::scope::{Scope, ScopeTable};
 
 /// Returns the canonical text of a view's query. `*` is expanded, so the view is unaffected when columns are
@@ -197,6 +197,9 @@ fn qualified_column_name(table: &ScopeTable, column: &str) -> String {
 /// Prints string literals without a character set introducer such as `_utf8mb4`, because a view stores the
 /// character set that it was created with.
 impl ExprPrinter for ViewPrinter<'_, '_> {
+    fn is_boolean(&self, expr: &Expr) -> Option<bool> {
+        Some(is_boolean_expr(expr))
+    }
     /// Prints a column qualified with its table.
     fn print_column(&self, qualifier: &[String], name: &str) -> Option<String> {
         if qualifier.is_empty() && self.aliases.iter().any(|alias| alias.eq_ignore_ascii_case(name)) {

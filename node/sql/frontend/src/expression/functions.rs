@@ -19,7 +19,7 @@ use node_sql_functions::{
     ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
 };
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
-use node_sql_parser::functions::{AggregateOrWindowKind, is_boolean_expr, is_space_sensitive_function};
+use node_sql_parser::functions::{AggregateOrWindowKind, is_boolean_syntax, is_space_sensitive_function};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -104,6 +104,16 @@ pub(crate) fn is_builtin(name: &str) -> bool {
     special_case_functions().contains_key(name)
         || signatures().contains_key(name)
         || AggregateOrWindowKind::by_name(name).is_some()
+}
+
+/// Returns whether an expression is a boolean rather than a number. This matters because CHECK constraints must be
+/// boolean, and JSON distinguishes booleans from numbers.
+pub(crate) fn is_boolean_expr(expr: &Expr) -> bool {
+    let ExprKind::Function(call) = &expr.kind else { return is_boolean_syntax(expr) == Some(true) };
+    let is_boolean = |signature: &Signature| matches!(signature.return_type, ReturnType::Boolean);
+    call.database.is_none()
+        && (matches!(&*call.name, "isnull" | "regexp_like" | "strcmp")
+            || signatures().get(&*call.name).is_some_and(is_boolean))
 }
 
 /// Returns all built-in functions except aggregates, with their minimum and maximum number of arguments.

@@ -1,9 +1,9 @@
 //! Conversions between JSON values and other SQL values.
 
 use node_sql_parser::ast::{Expr, ExprKind};
-use node_sql_parser::functions::is_boolean_expr;
 use node_sql_types::types::{ColumnType, LobKind, Value};
 
+use super::functions::is_boolean_expr;
 use super::type_rules::{TypeClass, type_class};
 use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};

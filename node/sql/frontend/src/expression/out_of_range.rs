@@ -8,12 +8,16 @@ use node_sql_types::literals::quote_identifier;
 
 use crate::TranslateContext;
 use crate::binder::Binder;
+use crate::expression::functions::is_boolean_expr;
 use crate::scope::Scope;
 
 /// Prints expressions with each column qualified by its database and table.
 struct QualifiedColumnPrinter(Scope);
 
 impl ExprPrinter for QualifiedColumnPrinter {
+    fn is_boolean(&self, expr: &Expr) -> Option<bool> {
+        Some(is_boolean_expr(expr))
+    }
     fn print_column(&self, qualifier: &[String], name: &str) -> Option<String> {
         let (table, column) = self.0.find_column(qualifier, name).ok().flatten()?;
         let scope_table = &self.0.tables[table];
