@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use node_instance::DroppedDataFilter;
 use node_playground::ExportError;
+use node_tables::export_filter::DroppedDataFilter;
 
 /// Copies only the live rows of the base backup in `from` to a new base backup in the empty directory `into`.
 pub(crate) fn export_live_rows(from: &Path, into: &Path) -> Result<(), ExportError> {

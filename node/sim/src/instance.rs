@@ -7,13 +7,13 @@
 mod binary_log;
 mod counters;
 mod direct_links;
+mod lock_host;
 mod lock_links;
 mod replica;
 mod schema_changes;
 mod schema_clients;
 mod schema_tables;
 mod session;
-mod sql_host;
 mod statements;
 mod threads;
 mod unique_rows;
@@ -24,6 +24,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_coordination::CoordinationState;
+use node_coordination::cluster_locks::ClusterLockAgent;
 use node_core::coordinator::Millis;
 use node_core::ids::{BulkPayloadId, Incarnation, TxnOutcome, TxnStreamId, VersionVector};
 use node_core::instance::{
@@ -34,9 +36,7 @@ use node_core::membership::DiskGenerations;
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 use node_engine::{Engine, EngineConfig, EngineStore};
-use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::session::cluster_locks::ClusterLockAgent;
-use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
+use node_tables::format_versions::MAX_SUPPORTED;
 
 use crate::context::SimContext;
 use crate::net::{
@@ -44,7 +44,6 @@ use crate::net::{
     SimEvent, incarnation_of,
 };
 use crate::storage::storage_id;
-
 use direct_links::SimDirectLinks;
 use lock_links::SimLockLinks;
 use session::SimSession;
@@ -141,7 +140,7 @@ pub(crate) struct SimInstance {
     lock_links: SimLockLinks,
     lock_agent: Option<ClusterLockAgent>,
     /// The state that the sessions of the SQL layer share, if the workload needs it.
-    sql_state: Option<Arc<InstanceState>>,
+    coordination: Option<Arc<CoordinationState>>,
     /// The number of counter clients, schema change clients and log readers that have not stopped.
     background_clients: usize,
     /// Whether gap locks hold against all writers.
@@ -204,7 +203,7 @@ impl SimInstance {
             threads,
             lock_links: SimLockLinks::default(),
             lock_agent: None,
-            sql_state: None,
+            coordination: None,
             background_clients: 0,
             validates_ranges: quorum.mode() == ClusterMode::SingleMaster,
             reads_until: Millis::MAX,

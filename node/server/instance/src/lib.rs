@@ -15,4 +15,3 @@ pub mod variable_list;
 pub mod volume;
 
 pub use node_engine::WriteConflict;
-pub use node_sql::DroppedDataFilter;

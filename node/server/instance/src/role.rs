@@ -22,7 +22,7 @@ use node_core::ids::{Epoch, Incarnation, VersionVector};
 use node_core::quorum::{ClusterMode, Quorum};
 use node_engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
 use node_locks::memory_budget;
-use node_sql::error::SqlResult;
+use node_sql_types::error::SqlResult;
 use node_storage::certificates::Certificates;
 use node_storage::memory;
 use tokio::sync::watch;
@@ -30,14 +30,14 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-pub use client_activity::{ClientActivity, ClientSessionGuard};
-use settings_task::SettingsTask;
-
 use crate::lock_server_link;
 use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ServerError};
 use crate::settings::SettingsManager;
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{self, VolumeHandle, VolumeStatus};
+use settings_task::SettingsTask;
+
+pub use client_activity::{ClientActivity, ClientSessionGuard};
 
 /// A replica that does not find the configured database within this time assumes that the database was
 /// dropped, and becomes ready anyway.

@@ -11,24 +11,33 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node_coordination::cluster_locks::ClusterLockAgent;
 use node_core::ids::{Incarnation, Key};
 use node_core::quorum::ClusterMode;
 use node_engine::{Engine, EngineStore, LockServerClient, STORAGE_OUTDATED_WARNING};
 use node_locks::Mutex;
 use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
 use node_sql::EventScheduler;
-use node_sql::accounts::Account;
-use node_sql::cluster_locks::{CONNECTION_ID_STEP, ClusterLockAgent};
-use node_sql::context::InstanceState;
-use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::WriteForwardingEndpoint;
-use node_sql::name_case::{VolumeSettings, set_lower_case_table_names};
-use node_sql::row_store::RowStore;
 use node_sql::session::BinaryLogAgent;
-use node_sql::time_zone::set_system_zone;
-use node_sql::types::Value;
-use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
+use node_sql_catalog::accounts::Account;
+use node_sql_catalog::context::InstanceState;
+use node_sql_catalog::variables::{GlobalVariables, InstanceInfo, needs_restart};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::name_case::{VolumeSettings, set_lower_case_table_names};
+use node_sql_types::time_zone::set_system_zone;
+use node_sql_types::types::Value;
 use node_storage::address_hints;
+use node_store_api::row_store::{CONNECTION_ID_STEP, RowStore};
+
+use crate::role::{ClientActivity, InstanceConfig};
+use crate::settings::SettingsManager;
+use crate::simulated_delays::SimulatedDelays;
+use crate::stats::StatementStats;
+use crate::volume::VolumeHandle;
+use backend::SqlBackend;
+use forward::ForwardingConnections;
+use sql_host::InstanceSqlHost;
 
 mod backend;
 mod cluster_locks;
@@ -41,17 +50,8 @@ mod values;
 
 pub use node_mysql::HandoffReceiver;
 
-use backend::SqlBackend;
-use forward::ForwardingConnections;
 pub use iam_tokens::IamAccessKeys;
-use sql_host::InstanceSqlHost;
 pub use tls::TlsError;
-
-use crate::role::{ClientActivity, InstanceConfig};
-use crate::settings::SettingsManager;
-use crate::simulated_delays::SimulatedDelays;
-use crate::stats::StatementStats;
-use crate::volume::VolumeHandle;
 
 const LOWER_CASE_NAMES: &str = "lower_case_table_names";
 

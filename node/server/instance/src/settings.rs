@@ -22,9 +22,9 @@ use node_core::ids::Epoch;
 use node_core::quorum::ClusterMode;
 use node_engine::{Engine, EngineStore};
 use node_locks::Mutex;
-use node_sql::catalog_rows::{cluster_settings_key, decode, encode};
-use node_sql::error::SqlResult;
-use node_sql::row_store::{LockWait, ReadFreshness, ReadMode, RowStore, TxnOptions};
+use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{LockWait, ReadFreshness, ReadMode, RowStore, TxnOptions};
+use node_tables::catalog_rows::{cluster_settings_key, decode, encode};
 use tracing::{info, warn};
 
 use crate::role::InstanceConfig;

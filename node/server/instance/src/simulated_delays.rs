@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use node_sql::variables::GlobalVariables;
+use node_sql_catalog::variables::GlobalVariables;
 
 use crate::server::integer_variable;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node_sql::variables::{GlobalVariables, InstanceInfo};
+use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
 
 /// Returns the value that each global variable has with these parameters.
 ///

@@ -30,18 +30,18 @@ use node_core::instance::{ReplyHandleTypes, SessionRequest};
 use node_core::txn::{BULK_BYTES_MIN, BulkPayload, estimated_encoded_size};
 use node_core::wire::{BlockRequest, RowBlock};
 use node_engine::{CommitError, KILL_POLL, Volume};
-use node_sql::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::simulated_delays::{SharedSimulatedDelays, SimulatedDelays};
 use crate::stats::LatencyHistogram;
+use write_trace::WriteTraceRegistry;
 
 pub(crate) use faults::DiskFaults;
 
 pub use driver::start;
 pub use node_core::instance::VolumeStatus;
 pub use write_trace::WriteTrace;
-use write_trace::WriteTraceRegistry;
 
 /// Buffers larger than this are freed on a separate thread.
 const INLINE_FREE_BYTES_MAX: usize = 4 << 20;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use node_binlog::{Change, DumpStart, EventDescription, EventType, FIRST_POSITION, Origin, RowChange};
+use node_binlog_store::{BinaryLog, LogReader, LogSettings};
 use node_locks::runtime;
-use node_sql_catalog::binary_log::{BinaryLog, LogReader, LogSettings};
-use node_sql_catalog::storage::row_store::{StoreError, StoreTxn};
 use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{StoreError, StoreTxn};
 
 use super::SimInstance;
 use super::replica::{ReplicaRows, RowEvent};

@@ -8,23 +8,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use node_coordination::CoordinationState;
+use node_coordination::cluster_locks::{TableLockScope, TableLockTarget};
+use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
 use node_engine::EngineStore;
 use node_locks::runtime;
-use node_sql_catalog::binary_log::LOG_TABLE;
-use node_sql_catalog::context::{InstanceState, SessionContext};
-use node_sql_catalog::session::cluster_locks::{TableLockScope, TableLockTarget};
-use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
-use node_sql_catalog::storage::catalog_rows::table_key;
-use node_sql_catalog::storage::row_store::{ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::log_rows::LOG_TABLE;
+use node_store_api::row_store::{ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::table_key;
 
 use super::session::LOCK_WAIT_TIMEOUT;
 use super::threads::{sleep, with_host};
 use super::workload::key;
-use super::{SimInstance, sql_host};
+use super::{SimInstance, lock_host};
 use crate::net::{MS, Micros};
 
 const PAUSE_MAX: Micros = 200 * MS;
@@ -66,11 +66,11 @@ struct CounterClient {
     protection: Protection,
     store: EngineStore,
     options: TxnOptions,
-    context: SessionContext,
+    context: lock_host::SimSession,
 }
 
 impl SimInstance {
-    pub(super) fn start_counter_clients(&mut self, state: &Arc<InstanceState>, cluster_row_locks: bool) {
+    pub(super) fn start_counter_clients(&mut self, state: &Arc<CoordinationState>, cluster_row_locks: bool) {
         for (connection, protection) in (1..).zip(Protection::of_clients(self.mode)) {
             let options = TxnOptions {
                 freshness: ReadFreshness::Global,
@@ -83,7 +83,7 @@ impl SimInstance {
                 protection: *protection,
                 store: self.store(None),
                 options,
-                context: sql_host::open_session(state, connection),
+                context: lock_host::open_session(state, connection),
             };
             self.background_clients += 1;
             runtime::spawn("counter", move || client.run()).expect("it is a coroutine");
@@ -155,7 +155,7 @@ impl CounterClient {
     }
 
     fn increment_under_named_lock(&self) -> SqlResult<()> {
-        let (cluster, own) = sql_host::cluster_locks(&self.context);
+        let (cluster, own) = lock_host::cluster_locks(&self.context);
         let TxnOptions { connection, lock_wait, killed, .. } = &self.options;
         if !cluster.acquire_named(TABLE, (&own, *connection), Some(*lock_wait), killed)? {
             return Err(SqlError::lock_timeout());
@@ -167,7 +167,7 @@ impl CounterClient {
 
     /// Uses LOCK TABLES, or else an ordinary transaction, which the table locks of others must keep out.
     fn increment_under_table_lock(&self) -> SqlResult<()> {
-        let (cluster, _) = sql_host::cluster_locks(&self.context);
+        let (cluster, _) = lock_host::cluster_locks(&self.context);
         let mut local = MetadataLockSet::new(self.context.instance.clone());
         let (name, definition) = (MetadataLockKey::table(DATABASE, TABLE), table_key(DATABASE, TABLE));
         let mut txn =
@@ -202,7 +202,7 @@ impl CounterClient {
     }
 
     fn commit(&self, mut txn: Box<dyn StoreTxn>, local: &MetadataLockSet) -> SqlResult<()> {
-        let (cluster, own) = sql_host::cluster_locks(&self.context);
+        let (cluster, own) = lock_host::cluster_locks(&self.context);
         cluster.guard_commit(&mut *txn, &own, local)?;
         Ok(txn.commit()?)
     }

@@ -8,13 +8,13 @@ use node_schema_change::{
     CatalogSession, ChangePlan, ChangeSteps, RowBatches, RunningChange, TableChange, check_not_changing,
     drop_table, truncate_table,
 };
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::storage::catalog_rows::{decode, table_key, write_table};
-use node_sql_catalog::storage::encoding::{decode_row, encode_row};
-use node_sql_catalog::storage::row_store::StoreTxn;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
 use node_sql_types::types::Value;
+use node_store_api::row_store::StoreTxn;
+use node_tables::catalog_rows::{decode, table_key, write_table};
+use node_tables::definition::TableDef;
+use node_tables::encoding::{decode_row, encode_row};
 
 use super::schema_tables::{ROWS, TABLES, insert_row, new_table, reference_key, table_name, value_index};
 use super::threads::sleep;

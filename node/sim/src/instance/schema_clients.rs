@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use node_binlog_store::is_logging;
+use node_coordination::table_locks::MetadataLockSet;
 use node_engine::EngineStore;
 use node_locks::runtime;
 use node_schema_change::{
     BatchLimits, CatalogSession, RollbackOutcome, SessionLocks, check_definition_at_commit,
 };
-use node_sql_catalog::binary_log::is_logging;
-use node_sql_catalog::catalog::TableState;
-use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::session::table_locks::MetadataLockSet;
-use node_sql_catalog::storage::encoding::{decode_row, encode_row};
-use node_sql_catalog::storage::row_store::{LockWait, ReadFreshness, RowStore, StoreTxn, TxnOptions};
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
+use node_store_api::row_store::{LockWait, ReadFreshness, RowStore, StoreTxn, TxnOptions};
+use node_tables::definition::TableState;
+use node_tables::encoding::{decode_row, encode_row};
 
 use super::schema_changes::{ER_DUP_ENTRY, SchemaStatement, random_below};
 use super::schema_tables::{
@@ -23,7 +22,7 @@ use super::schema_tables::{
 };
 use super::session::LOCK_WAIT_TIMEOUT;
 use super::threads::{sleep, with_host};
-use super::{SimInstance, sql_host};
+use super::{SimInstance, lock_host};
 use crate::net::{MS, Micros};
 
 /// One step of a client, and the longest pause before it.
@@ -42,7 +41,7 @@ const EXPECTED_ERRORS: [u16; 8] = [1030, ER_DUP_ENTRY, ER_NO_SUCH_TABLE, 1205, 1
 
 struct SchemaClient {
     store: EngineStore,
-    context: SessionContext,
+    context: lock_host::SimSession,
 }
 
 fn have_clients_stopped() -> bool {
@@ -84,7 +83,7 @@ impl SimInstance {
     }
 
     fn start_schema_thread(&mut self, connection: u64, work: impl FnOnce(&SchemaClient) + Send + 'static) {
-        let context = sql_host::open_session(&self.sql_state(), connection);
+        let context = lock_host::open_session(&self.coordination(), connection);
         let client = SchemaClient { store: self.store(None), context };
         self.background_clients += 1;
         let run = move || {
@@ -98,7 +97,7 @@ impl SimInstance {
 impl SessionLocks for SchemaClient {
     fn commit(&self, mut txn: Box<dyn StoreTxn>) -> SqlResult<()> {
         if self.context.instance.cluster_locks.get().is_some() {
-            let (cluster, own) = sql_host::cluster_locks(&self.context);
+            let (cluster, own) = lock_host::cluster_locks(&self.context);
             cluster.guard_commit(&mut *txn, &own, &MetadataLockSet::new(self.context.instance.clone()))?;
         }
         txn.commit()?;

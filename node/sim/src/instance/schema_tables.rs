@@ -10,20 +10,16 @@ use bytes::Bytes;
 use node_core::dead_ranges::DeadRanges;
 use node_core::ids::Key;
 use node_core::wire::RowVersion;
-use node_sql_catalog::binary_log::LOG_TABLE;
-use node_sql_catalog::catalog::{ColumnDef, FIRST_TABLE_ID, IndexDef, TableDef, TableState};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::schema::fulltext::TokenizerOptions;
-use node_sql_catalog::storage::catalog_rows::{
-    decode, pending_ddl_range, pending_deletions_range, scan_all, table_key,
-};
-use node_sql_catalog::storage::encoding::{
-    ROW_INDEX, decode_row, encode_row, index_entries, index_of_key, index_prefix, prefix_range, row_key,
-    table_range,
-};
-use node_sql_catalog::storage::row_store::{KeyRange, ReadMode, StoreTxn};
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::{ColumnDef, TableName};
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::keys::{ROW_INDEX, index_of_key, index_prefix, prefix_range, table_range};
+use node_store_api::log_rows::LOG_TABLE;
+use node_store_api::row_store::{KeyRange, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{decode, pending_ddl_range, pending_deletions_range, scan_all, table_key};
+use node_tables::definition::{FIRST_TABLE_ID, IndexDef, TableDef, TableState};
+use node_tables::encoding::{decode_row, encode_row, index_entries, row_key};
+use node_tables::fulltext::TokenizerOptions;
 
 pub(super) const TABLES: u64 = 2;
 pub(super) const ROWS: u64 = 6;

@@ -9,7 +9,7 @@ use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_engine::EngineStore;
 use node_locks::{Oneshot, runtime};
-use node_sql_catalog::storage::row_store::{RowStore, StoreError};
+use node_store_api::row_store::{RowStore, StoreError};
 
 use super::SimInstance;
 use super::statements::ScriptRunner;

@@ -8,8 +8,8 @@ use node_core::ids::Key;
 use node_core::locks::LockMode;
 use node_engine::{EngineStore, EngineTxn};
 use node_locks::runtime;
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::storage::row_store::{
+use node_sql_types::isolation::IsolationLevel;
+use node_store_api::row_store::{
     GapLockKind, Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowStore, StoreError, StoreTxn,
     TxnOptions,
 };

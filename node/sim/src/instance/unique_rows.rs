@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use node_core::ids::Key;
-use node_sql_catalog::storage::row_store::{LockWait, ReadMode, StoreError, StoreTxn};
+use node_store_api::row_store::{LockWait, ReadMode, StoreError, StoreTxn};
 
 use super::binary_log::log_change;
 use super::replica::RowEvent;

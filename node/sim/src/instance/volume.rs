@@ -10,7 +10,7 @@ use node_core::txn::{BulkPayload, Write, estimated_encoded_size};
 use node_core::wire::{BlockRequest, RowBlock};
 use node_engine::{CommitError, Proposal, Volume};
 use node_locks::Oneshot;
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::threads::with_host;
 use super::workload::invalid_key;

@@ -9,33 +9,34 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use node_core::liveness::InstanceHealth;
+use node_binlog_store::{BinaryLog, LogMetrics, LogStatus};
+use node_coordination::cluster_locks::SessionClusterLocks;
+use node_coordination::table_locks::LockWaitLimits;
+use node_coordination::{ClusterHost, CoordinationState, LockingSession};
+use node_fault_rules::InstanceFaults;
 use node_locks::memory_budget::MemoryReservation;
-use node_locks::{Condvar, Mutex};
-use node_sql_types::error::{SignalConditionItems, SqlError, SqlResult};
+use node_locks::{Condvar, Mutex, runtime};
+use node_sql_parser::ast::{LockedTable, VariableScope, Xid};
+use node_sql_types::accounts::AccountName;
+use node_sql_types::error::{SignalConditionItems, SqlError, SqlResult, WarningLevel};
+use node_sql_types::faults::InjectedFault;
 use node_sql_types::types::Value;
+use node_store_api::row_store::RowStore;
 
 use crate::accounts::administrator::Administrator;
-use crate::accounts::sha_crypt::PasswordDigestCache;
-use crate::accounts::{Account, AccountName, AccountUsageTracker};
-use crate::binary_log::{BinaryLog, LogMetrics, LogStatus};
-use crate::fault_injection::{InjectedFault, InstanceFaults};
+use crate::accounts::login_cache::PasswordDigestCache;
+use crate::accounts::{Account, AccountUsageTracker};
 use crate::performance_schema::PerformanceSchema;
-use crate::plan::{LockedTable, VariableScope};
-use crate::schema::fulltext::RowCountCache;
+use crate::schema::fulltext_search::RowCountCache;
 use crate::schema::statistics::StatisticsCache;
-use crate::session::cluster_locks::{ClusterLocks, SessionClusterLocks};
 use crate::session::deadlock_log::DeadlockLog;
 use crate::session::forwarding::{ForwardedSession, WriteForwarder, WriteForwardingEndpoint};
 use crate::session::named_locks::NamedLocks;
 use crate::session::profiling::Profiles;
 use crate::session::retry::UserVariableUndo;
-use crate::session::table_locks::MetadataLockManager;
 use crate::session::tracking::UnreportedChanges;
 use crate::session::user_variable_type::UserVariable;
-use crate::session::xa::Xid;
 use crate::status::StatusCounters;
-use crate::storage::row_store::RowStore;
 use crate::variables::{AssignedValue, GlobalVariables, SessionVariables};
 
 /// A row of SHOW PROCESSLIST.
@@ -75,32 +76,19 @@ pub struct ReplicaHostStatus {
 }
 
 /// Services that the server process provides to SQL sessions. All methods may be called from any thread.
-pub trait SessionHost: Send + Sync + 'static {
-    /// Returns this instance's name (`@@aurora_server_id`).
-    fn server_id(&self) -> String;
+pub trait SessionHost: ClusterHost {
     /// Returns whether the cluster is in multi-master mode.
     fn multi_master(&self) -> bool;
-    /// Returns a number that uniquely identifies the current period (term) in which this instance is a
-    /// writer.
-    fn writer_term(&self) -> u64;
-    /// Returns the health of the named instance in this writer term. It is `Gone` once the term has ended.
-    fn writer_health(&self, server_id: &str, writer_term: u64) -> InstanceHealth;
     /// Waits for this instance's commits with an unknown outcome. Call this after acquiring a lock that one of
     /// them may have held.
     fn wait_for_undecided_commits(&self, _killed: &AtomicBool) -> SqlResult<()> {
         Ok(())
     }
-    /// Returns whether every instance in the cluster can read this catalog format version
-    /// ([`crate::storage::format_versions`]).
-    /// While that is unknown, it waits, and finally fails with error 1030.
-    fn all_instances_support_format(&self, format_version: u8) -> SqlResult<bool>;
 
     /// Returns all client connections.
     fn processes(&self) -> Vec<ProcessInfo>;
     /// Returns the status of every instance in the cluster.
     fn replicas(&self) -> Vec<ReplicaHostStatus>;
-    /// Kills a query or a connection. Returns false if the connection does not exist.
-    fn kill(&self, id: u64, connection: bool) -> bool;
     /// Injects a fault into this instance or into its communication with storage nodes.
     fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()>;
     /// Gives up the writer role, and returns once this instance accepts no writes.
@@ -147,17 +135,13 @@ pub struct InstanceState {
     /// Number of tables whose indexes must still be rebuilt for the current collation rules. Updated only
     /// while this instance is a writer.
     pub outdated_tables: AtomicUsize,
-    /// The table ID and [`crate::storage::catalog_rows::PendingDdl::change_id`] of each pending row whose session is
-    /// still working on the change.
-    pub running_schema_changes: Mutex<HashSet<(u32, u64)>>,
     /// Database and name of each table that CREATE TABLE … SELECT is populating.
     pub tables_being_filled: Mutex<HashSet<(String, String)>>,
     pub deadlock_log: Arc<DeadlockLog>,
     pub named_locks: NamedLocks,
     pub faults: InstanceFaults,
-    pub table_locks: MetadataLockManager,
-    /// The locks that hold across instances. Set at startup, and only in multi-master mode.
-    pub cluster_locks: OnceLock<Arc<ClusterLocks>>,
+    /// Metadata locks, cluster locks and running schema changes.
+    pub coordination: Arc<CoordinationState>,
     pub row_counts: RowCountCache,
     pub statistics: StatisticsCache,
     /// Replica sessions that forward writes to this instance, by local connection ID.
@@ -178,6 +162,7 @@ impl InstanceState {
             variables.get("performance_schema").is_ok_and(|on| on == Value::Int(1));
         Self {
             deadlock_log: Arc::new(DeadlockLog::new(host.clone())),
+            coordination: Arc::new(CoordinationState::new(host.clone())),
             host,
             performance: PerformanceSchema::new(performance_schema_enabled),
             usage: AccountUsageTracker::default(),
@@ -186,12 +171,9 @@ impl InstanceState {
             counters: StatusCounters::default(),
             login_cache: PasswordDigestCache::default(),
             outdated_tables: AtomicUsize::default(),
-            running_schema_changes: Mutex::default(),
             tables_being_filled: Mutex::default(),
             named_locks: NamedLocks::default(),
             faults: InstanceFaults::default(),
-            table_locks: MetadataLockManager::default(),
-            cluster_locks: OnceLock::new(),
             row_counts: RowCountCache::default(),
             statistics: StatisticsCache::default(),
             forwarded_sessions: Mutex::default(),
@@ -213,14 +195,6 @@ impl InstanceState {
     pub fn show_binary_log(&self, log: &BinaryLog) -> SqlResult<Option<LogStatus>> {
         log.status().inspect(|status| self.variables.show_binary_log(status.as_ref()))
     }
-}
-
-/// The severity of a condition in SHOW WARNINGS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WarningLevel {
-    Note,
-    Warning,
-    Error,
 }
 
 /// A row of SHOW WARNINGS.
@@ -498,5 +472,23 @@ impl SessionContext {
     pub fn plan_cache_version(&self, catalog: u64) -> Option<u64> {
         let session = self.session.lock();
         (session.temporary_tables.is_empty() && session.locked_tables.is_none()).then_some(catalog)
+    }
+}
+
+impl LockingSession for SessionContext {
+    fn coordination(&self) -> &CoordinationState {
+        &self.instance.coordination
+    }
+    fn wait_limits(&self) -> LockWaitLimits {
+        let session = self.session.lock();
+        let wait = Duration::from_secs(session.variables.get_int("lock_wait_timeout").unsigned_abs());
+        LockWaitLimits {
+            deadline: runtime::now() + wait,
+            killed: session.kill.flag(),
+            connection: session.connection_id,
+        }
+    }
+    fn cluster_locks(&self) -> Arc<SessionClusterLocks> {
+        self.session.lock().cluster_locks.clone()
     }
 }

@@ -1,23 +1,23 @@
-//! The SQL catalog and shared data structures: tables, accounts, stored programs, plans, and session and
-//! instance state.
+//! What a statement is translated against and runs in: the `Catalog` trait, accounts, system variables, plans, and the
+//! state of sessions and of their instance.
+//!
+//! Only the SQL layer and the server may depend on this crate. Stored formats belong to `node-tables`, locks to
+//! `node-coordination`, and syntax to `node-sql-parser`.
 #![allow(
     missing_docs,
     reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
 pub mod accounts;
-pub mod binary_log;
 pub mod catalog;
-pub mod column_conversion;
 pub mod context;
-pub mod fault_injection;
 pub mod load_data;
-pub mod name_case;
+pub mod log_position;
 pub mod parameters;
 pub mod performance_schema;
 pub mod plan;
+pub mod replica_fault;
 pub mod schema;
 pub mod session;
 pub mod status;
-pub mod storage;
 pub mod variables;

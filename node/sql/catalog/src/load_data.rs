@@ -1,43 +1,8 @@
 //! A streaming parser for LOAD DATA input.
 
-use node_sql_types::charset::Charset;
+use node_sql_parser::ast::LoadDataFormat;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
-
-/// The file name and the FIELDS, LINES and CHARACTER SET options of LOAD DATA.
-#[derive(Clone, Debug, PartialEq)]
-pub struct LoadDataFormat {
-    pub name: String,
-    /// The file's character set; `None` means UTF-8.
-    pub charset: Option<Charset>,
-    /// CHARACTER SET binary: the contents need not be valid UTF-8.
-    pub binary: bool,
-    pub field_terminator: Vec<u8>,
-    pub enclosure: Option<u8>,
-    pub escape: Option<u8>,
-    /// LINES STARTING BY: text before the prefix is skipped, as are lines without it.
-    pub line_prefix: Vec<u8>,
-    pub line_terminator: Vec<u8>,
-    /// IGNORE n LINES: the number of initial lines to skip.
-    pub ignore_lines: u64,
-}
-
-impl LoadDataFormat {
-    /// Creates a format with LOAD DATA's default options.
-    pub fn new(name: String, charset: Option<Charset>) -> Self {
-        Self {
-            name,
-            charset,
-            binary: false,
-            field_terminator: b"\t".to_vec(),
-            enclosure: None,
-            escape: Some(b'\\'),
-            line_prefix: Vec::new(),
-            line_terminator: b"\n".to_vec(),
-            ignore_lines: 0,
-        }
-    }
-}
 
 /// What terminated a field.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -15,9 +15,8 @@ use node_sql_types::temporal::{
 };
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::Value;
+use node_tables::column_conversion::decimal_text;
 use serde::{Deserialize, Serialize};
-
-use crate::column_conversion::decimal_text;
 
 /// The type of a parameter or of its value. Each is the widest SQL type of its kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,39 +4,35 @@
 //! [`module_name`]. Every module has a hidden last column `_k` (BLOB) that holds the row key, which DML
 //! needs. Parameters are numbered (`?1`, `?2`, …), and `?N` is bound from `binds[N - 1]`.
 
-mod accounts;
 mod binary_log;
+mod commands;
 mod ddl;
-mod handler_statements;
+mod explain;
 mod maintenance;
 pub mod scan_hints;
-mod show;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_sql_types::error::SqlError;
-use node_sql_types::types::{ColumnMeta, Value};
-use serde::{Deserialize, Serialize};
-
-use crate::accounts::Privileges;
-use crate::catalog::TableDef;
-use crate::fault_injection::InjectedFault;
-use crate::load_data::LoadDataFormat;
-use crate::parameters::ParameterContext;
-use crate::schema::stored_program::StoredProgram;
-use crate::session::user_variable_type::UserVariableType;
-use crate::session::xa::XaStatement;
-
-pub use accounts::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
-pub use binary_log::{BinaryLogChange, ShowBinaryLog};
-pub use ddl::{
-    AlterAction, ColumnPosition, CreateTableSelect, Ddl, EventChange, EventSpec, IndexSpec, PartitionChange,
-    ScheduleSpec,
+use node_sql_parser::ast::{
+    DiagnosticItem, HandlerStatement, InsertKind, LoadDataFormat, LockStatement, RoleSelection, Show,
+    Transaction, VariableScope, XaStatement,
 };
-pub use handler_statements::{HandlerPosition, HandlerRead, HandlerStatement};
+use node_sql_parser::stored_program::StoredProgram;
+use node_sql_types::accounts::Privileges;
+use node_sql_types::error::SqlError;
+use node_sql_types::faults::InjectedFault;
+use node_sql_types::schema::TableName;
+use node_sql_types::types::{ColumnMeta, Value};
+use node_tables::definition::TableDef;
+
+use crate::parameters::ParameterContext;
+use crate::session::user_variable_type::UserVariableType;
+
+pub use binary_log::BinaryLogChange;
+pub use ddl::{CreateTableSelect, Ddl, EventChange, ScheduleSpec};
+pub use explain::{ExplainStatement, ExplainTable};
 pub use maintenance::{ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange};
-pub use show::{ExplainFormat, ExplainStatement, ExplainTable, Show};
 
 /// The source of a SQLite parameter's value.
 #[derive(Clone, Debug, PartialEq)]
@@ -269,27 +265,6 @@ pub enum Statement {
     NoOp,
 }
 
-/// A statement that acquires or releases explicit session-level locks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockStatement {
-    Tables(Vec<LockedTable>),
-    UnlockTables,
-    /// `FLUSH TABLES WITH READ LOCK`: blocks all writes.
-    GlobalRead,
-    /// `LOCK INSTANCE FOR BACKUP`: blocks schema changes.
-    InstanceForBackup,
-    UnlockInstance,
-}
-
-/// A table locked with LOCK TABLES.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LockedTable {
-    pub table: TableName,
-    /// The name by which the session's statements must refer to the table.
-    pub alias: String,
-    pub write: bool,
-}
-
 /// Returns whether a SHOW statement reports the previous statement's warnings or errors.
 pub fn is_diagnostic(show: &Show) -> bool {
     matches!(show, Show::Warnings { .. } | Show::WarningCount { .. })
@@ -387,20 +362,6 @@ pub struct GetDiagnostics {
     pub items: Vec<(AssignmentTarget, DiagnosticItem)>,
 }
 
-/// An item that GET DIAGNOSTICS can return.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiagnosticItem {
-    /// The number of conditions.
-    Number,
-    RowCount,
-    SqlState,
-    Code,
-    Message,
-    /// A condition information item that SIGNAL can set, by name. It is empty by default, except that
-    /// CLASS_ORIGIN and SUBCLASS_ORIGIN are `ISO 9075` or `MySQL`, depending on the SQLSTATE.
-    ConditionItem(&'static str),
-}
-
 #[derive(Clone, Debug)]
 pub struct CallStatement {
     pub database: String,
@@ -423,17 +384,6 @@ pub struct StatementPlan {
     pub parameter_contexts: Vec<ParameterContext>,
     /// Warnings raised during translation.
     pub warnings: Vec<SqlError>,
-}
-
-/// How an INSERT, INSERT IGNORE or REPLACE handles a duplicate key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InsertKind {
-    /// A duplicate is an error, or triggers ON DUPLICATE KEY UPDATE.
-    Insert,
-    /// A duplicate is skipped, and invalid values raise warnings instead of errors.
-    Ignore,
-    /// The existing row is deleted first.
-    Replace,
 }
 
 #[derive(Clone, Debug)]
@@ -544,67 +494,6 @@ pub struct DeleteTarget {
     /// The result column that holds this table's row key (the hidden column `_k`).
     pub key: usize,
     pub write_filter: Option<ViewOrPartitionChecks>,
-}
-
-/// A fully qualified table name.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub struct TableName {
-    pub database: String,
-    pub table: String,
-}
-
-impl TableName {
-    pub fn from_table(table: &TableDef) -> Self {
-        Self { database: table.database.clone(), table: table.name.clone() }
-    }
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum IsolationLevel {
-    /// Behaves like READ COMMITTED.
-    ReadUncommitted,
-    ReadCommitted,
-    #[default]
-    RepeatableRead,
-    /// Available only in single-master mode.
-    Serializable,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Transaction {
-    /// BEGIN, START TRANSACTION.
-    Begin {
-        read_only: Option<bool>,
-        consistent_snapshot: bool,
-    },
-    Commit {
-        chain: bool,
-        release: bool,
-    },
-    Rollback {
-        chain: bool,
-        release: bool,
-    },
-    Savepoint(String),
-    /// ROLLBACK TO SAVEPOINT.
-    RollbackTo(String),
-    /// RELEASE SAVEPOINT.
-    Release(String),
-    /// SET [SESSION | GLOBAL] TRANSACTION …. Without a scope it applies to the next transaction only.
-    Set {
-        scope: Option<VariableScope>,
-        isolation: Option<IsolationLevel>,
-        read_only: Option<bool>,
-    },
-}
-
-/// The scope of a system variable assignment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VariableScope {
-    /// Applies to the current session.
-    Session,
-    /// Applies to new sessions on this instance.
-    Global,
 }
 
 /// One assignment of a SET statement. Names are lowercase, and variable names omit the `@`.

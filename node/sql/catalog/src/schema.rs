@@ -2,11 +2,9 @@
 
 pub mod column_spec;
 pub mod event_schedule;
-pub mod fulltext;
+pub mod fulltext_search;
 pub mod indexes;
-pub mod multi_valued;
 pub mod partitions;
-pub mod sort_order;
 pub mod statistics;
 pub mod stored_program;
 pub mod stored_statistics;

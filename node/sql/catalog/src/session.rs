@@ -1,7 +1,6 @@
 //! State that sessions hold while they run statements: locks, XA transactions, retries and forwarding.
 
 pub mod caller_state;
-pub mod cluster_locks;
 pub mod deadlock_log;
 pub mod forwarding;
 pub mod lock_listing;
@@ -9,7 +8,6 @@ pub mod memory_reservation;
 pub mod named_locks;
 pub mod profiling;
 pub mod retry;
-pub mod table_locks;
 pub mod tracking;
 pub mod user_variable_type;
 pub mod xa;

@@ -14,22 +14,22 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use node_locks::RwLock;
+use node_sql_parser::ast::VariableScope;
 use node_sql_types::charset::{Charset, is_valid_client_charset};
 use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
 use node_sql_types::engine_version::EngineVersion;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError, SqlResult};
+use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
-
-use crate::plan::{IsolationLevel, VariableScope};
-use crate::storage::row_store::{ReadFreshness, TransactionSizeLimit};
+use node_store_api::row_store::{ReadFreshness, TransactionSizeLimit};
 
 use definitions::{
     VariableAssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flag_assignments, definition,
     display_value, validate_value,
 };
-pub use ineffective_settings::{NO_EFFECT_WARNING, needs_restart, switches_binary_log};
+pub use ineffective_settings::{needs_restart, switches_binary_log};
 use stored_program_scope::ProgramVariableScope;
 
 /// Variables that affect query plans but are not part of the plan cache key.

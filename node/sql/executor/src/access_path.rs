@@ -8,19 +8,20 @@ mod key_ranges;
 mod keyset;
 mod prefix_keys;
 
-use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::plan::scan_hints::GroupHint;
 use node_sql_catalog::schema::statistics::TableStatistics;
-use node_sql_catalog::storage::key_parts::is_decodable;
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::key_parts::is_decodable;
+
+use self::index_order::{ScanDirection, direction_for_order};
+use self::prefix_keys::prefixes_keep_order;
 
 pub(crate) use self::hash_join::HashJoinKey;
 pub(crate) use self::hinted_ranges::{HintedRanges, hinted_ranges};
-use self::index_order::{ScanDirection, direction_for_order};
 pub(crate) use self::key_ranges::{
     KeyOrRange, ScanConstraintValue, keys_and_ranges_to_read, push_equality_key,
 };
-use self::prefix_keys::prefixes_keep_order;
 
 /// The comparison operator of a WHERE or join condition that SQLite's planner passes to a virtual table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,12 +5,13 @@
 //! key of the table. No writer then reuses the value, even after a restart or failover.
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::column_conversion::auto_increment_value;
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
-use node_sql_catalog::storage::row_store::{
+use node_store_api::keys::{ROW_INDEX, index_prefix, index_range};
+use node_store_api::row_store::{
     Isolation, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
 };
+use node_tables::column_conversion::auto_increment_value;
+use node_tables::definition::TableDef;
+use node_tables::encoding::decode_row;
 
 /// The pseudo index id under which a table's used AUTO_INCREMENT values are recorded.
 const AUTO_INCREMENT_INDEX: u32 = 0;

@@ -1,4 +1,4 @@
-//! Turns row changes and DDL into binary log events. [`node_sql_catalog::binary_log`] stores them.
+//! Turns row changes and DDL into binary log events. [`node_binlog_store`] stores them.
 
 mod ddl_settings;
 mod ddl_text;

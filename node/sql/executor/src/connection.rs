@@ -12,23 +12,23 @@ use std::sync::{Arc, Once, atomic};
 
 use foldhash::HashMap;
 use libsqlite3_sys as ffi;
+use node_coordination::table_locks::{LockOwnerRegistration, MetadataLockSet};
 use node_locks::Mutex;
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::column_conversion::{decimal_text, rounded_integer};
 use node_sql_catalog::context::{SessionContext, SessionState};
 use node_sql_catalog::parameters::{ParameterContext, ParameterType};
 use node_sql_catalog::plan::{
     BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
-use node_sql_catalog::session::table_locks::{LockOwnerRegistration, MetadataLockSet};
-use node_sql_catalog::storage::catalog_rows::table_version_stamp;
-use node_sql_catalog::storage::row_store::{ReadMode, RowStore};
 use node_sql_frontend::{TranslateContext, translate};
 use node_sql_functions::{RegisteredFunctions, uses_only_pure_functions};
 use node_sql_types::collation::{CollationRule, compare, comparison_by_sqlite_name};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::numeric_order::{compare_decimal, decimal_parts, time_micros};
 use node_sql_types::types::{ColumnType, StorageClass, Value, format_double};
+use node_store_api::row_store::{ReadMode, RowStore};
+use node_tables::catalog_rows::table_version_stamp;
+use node_tables::column_conversion::{decimal_text, rounded_integer};
 use rusqlite::config::DbConfig;
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags};
@@ -124,7 +124,7 @@ impl QueryEngine {
         let context = computed.context.clone();
         let functions = RefCell::new(RegisteredFunctions::new(&connection, &context, FUNCTIONS)?);
         let slot = SharedTxnState::default();
-        let holds = RefCell::new(MetadataLockSet::new(context.instance.clone()));
+        let holds = RefCell::new(MetadataLockSet::new(context.instance.coordination.clone()));
         let lock_owner = holds.borrow().register_connection(context.session.lock().connection_id);
         Ok(Self {
             _lock_owner: lock_owner,

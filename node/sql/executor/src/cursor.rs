@@ -14,18 +14,20 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::performance_schema::RowIoCounts;
-
-use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
-use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, decode_row};
-use node_sql_catalog::storage::key_parts::decode_column;
-use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::keys::key_after;
+use node_store_api::row_store::{Key, KeyRange, ReadMode};
+use node_tables::catalog_rows::definition_key;
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::encoding::{Cell, ColumnOffsets, cell_at, decode_row};
+use node_tables::key_parts::decode_column;
 
+use self::adaptive_hash_join::AdaptiveHashJoinState;
+use self::hash_table::JoinHashTable;
 use self::locking_reads::LockingScan;
 use self::snapshot_reads::IndexOverlay;
 use self::system_tables::SystemTableRows;
@@ -35,9 +37,6 @@ use crate::access_path::{
 use crate::connection::with_current_engine;
 use crate::virtual_columns::VirtualColumns;
 use crate::virtual_table::{VirtualTableModule, utc_column_source};
-
-use self::adaptive_hash_join::AdaptiveHashJoinState;
-use self::hash_table::JoinHashTable;
 
 /// Number of rows in the first batch. Each later batch is four times as large.
 const FIRST_BATCH_ROWS: usize = 8;

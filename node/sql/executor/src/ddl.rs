@@ -24,26 +24,26 @@ mod volume_settings;
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use node_binlog_store::is_logging;
 use node_schema_change::{
     BatchLimits, CatalogSession, ChangeClaim, RunningChange, check_not_changing, decode_table_definition,
     drop_table, truncate_table,
 };
 use node_sql_catalog::accounts::Account;
-use node_sql_catalog::binary_log::is_logging;
-use node_sql_catalog::catalog::{
-    Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
-};
+use node_sql_catalog::catalog::{Catalog, ReferencingForeignKey};
 use node_sql_catalog::context::SessionHost;
-use node_sql_catalog::plan::{Ddl, TableName};
+use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::schema::event_schedule::EventDef;
-use node_sql_catalog::storage::catalog_rows::{
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ForeignKey, TableName};
+use node_sql_types::time_zone::SqlTimeZone;
+use node_store_api::row_store::{LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{
     PendingDdl, all_tables_range, database_key, decode, definition_key, encode, encode_with_format,
     events_range, routines_ranges, scan_all, table_key, tables_range, temporary_table_key, write_table,
 };
-use node_sql_catalog::storage::row_store::{LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
-use node_sql_types::collation::Collation;
-use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::time_zone::SqlTimeZone;
+use node_tables::definition::{DatabaseDef, TableDef, TableState};
 
 use crate::binary_log::LoggedDdl;
 use crate::connection::QueryEngine;
@@ -100,7 +100,7 @@ impl<'a> DdlExecutor<'a> {
     pub(crate) fn catalog_session(&self) -> CatalogSession<'a> {
         CatalogSession {
             store: &**self.store,
-            instance: &self.engine.context.instance,
+            instance: &self.engine.context.instance.coordination,
             locks: self.engine,
             options: self.options.clone(),
             wait: self.wait,

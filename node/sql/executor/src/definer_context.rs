@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::{SessionContext, SessionState};
-use node_sql_catalog::schema::stored_program::StoredProgram;
+use node_sql_parser::stored_program::StoredProgram;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::SqlResult;
 
 /// Switches the session to the account of a view's or stored program's definer until it is dropped.

@@ -1,8 +1,9 @@
 //! GET DIAGNOSTICS: reads the conditions that the last statement raised.
 
-use node_sql_catalog::context::{SessionState, Warning, WarningLevel};
-use node_sql_catalog::plan::{AssignmentTarget, DiagnosticItem, GetDiagnostics};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_catalog::context::{SessionState, Warning};
+use node_sql_catalog::plan::{AssignmentTarget, GetDiagnostics};
+use node_sql_parser::ast::DiagnosticItem;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::types::Value;
 
 /// Returns the values that GET DIAGNOSTICS requests, each with the variable that receives it. `condition` is

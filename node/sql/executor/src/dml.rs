@@ -12,23 +12,25 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use node_coordination::table_locks::MetadataLockMode;
 use node_schema_change::check_definition_at_commit;
-use node_sql_catalog::catalog::{
-    Catalog, ColumnDef, ColumnDefault, TableDef, TableState, Trigger, TriggerEvent,
-};
-use node_sql_catalog::column_conversion::{
-    ColumnConverter, auto_increment_value, convert_silently, implicit_default, invalid_enum_value,
-    parse_default_literal,
-};
-use node_sql_catalog::context::{SessionState, WarningLevel};
-use node_sql_catalog::plan::{BindParameterSource, InsertKind, Query, Statement, ViewOrPartitionChecks};
-use node_sql_catalog::session::table_locks::MetadataLockMode;
-use node_sql_catalog::storage::row_store::{Key, LockWait, RowStore};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::SessionState;
+use node_sql_catalog::plan::{BindParameterSource, Query, Statement, ViewOrPartitionChecks};
+use node_sql_parser::ast::InsertKind;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::programs::{Trigger, TriggerEvent};
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, DateTime};
 use node_sql_types::time_zone::{SqlTimeZone, unambiguous_timestamp};
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::row_store::{Key, LockWait, RowStore};
+use node_tables::column_conversion::{
+    ColumnConverter, auto_increment_value, convert_silently, implicit_default, invalid_enum_value,
+    parse_default_literal,
+};
+use node_tables::definition::{TableDef, TableState};
 
 use crate::connection::{BindValues, QueryEngine};
 use crate::interpreter::{is_in_stored_program, run};

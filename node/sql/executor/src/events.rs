@@ -13,11 +13,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::KillSignal;
-use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus};
-use node_sql_catalog::storage::catalog_rows::{decode, encode, event_key};
-use node_sql_catalog::storage::encoding::index_prefix;
-use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore, TxnOptions};
+use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::programs::EventStatus;
+use node_store_api::keys::index_prefix;
+use node_store_api::row_store::{Key, LockWait, ReadMode, RowStore, TxnOptions};
+use node_tables::catalog_rows::{decode, encode, event_key};
 
 use crate::binary_log::log_expired_event;
 use crate::session::{Session, SessionInterrupt, SessionManager};

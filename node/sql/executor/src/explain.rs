@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::plan::{ExplainFormat, ExplainStatement, ExplainTable};
+use node_sql_catalog::plan::{ExplainStatement, ExplainTable};
+use node_sql_parser::ast::ExplainFormat;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use serde_json::{Map, Value as Json, json};
 

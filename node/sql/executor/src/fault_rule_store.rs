@@ -4,13 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node_fault_rules::rules::FaultRuleSet;
 use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::fault_injection::rules::FaultRuleSet;
-use node_sql_catalog::storage::catalog_rows::{decode, encode, fault_rules_key};
-use node_sql_catalog::storage::row_store::{
-    LockWait, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions,
-};
 use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{LockWait, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{decode, encode, fault_rules_key};
 
 /// How long a change waits for the row, and retries conflicts with other writers.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);

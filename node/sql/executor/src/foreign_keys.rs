@@ -13,19 +13,17 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::binary_log::reference_key;
-use node_sql_catalog::catalog::{
-    Catalog, ForeignKey, IndexDef, ReferencingForeignKey, TableDef, TableState, column_ordinals,
-};
-use node_sql_catalog::session::table_locks::MetadataLockMode;
-use node_sql_catalog::storage::catalog_rows::key_after as after_key;
-use node_sql_catalog::storage::encoding::{
-    ROW_INDEX, decode_row, index_prefix, index_range, prefix_range, push_key,
-};
-use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
+use node_binlog_store::reference_key;
+use node_coordination::table_locks::MetadataLockMode;
+use node_sql_catalog::catalog::{Catalog, ReferencingForeignKey};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
+use node_sql_types::schema::ForeignKey;
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::keys::{ROW_INDEX, index_prefix, index_range, key_after as after_key, prefix_range};
+use node_store_api::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
+use node_tables::definition::{IndexDef, TableDef, TableState, column_ordinals};
+use node_tables::encoding::{decode_row, push_key};
 
 use crate::dml::DmlExecutor;
 use crate::rows::RowWriter;

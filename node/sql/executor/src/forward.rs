@@ -5,17 +5,18 @@
 //! with a sequence of chunks: the client's results as they are produced, and finally the changes to the
 //! session state.
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::context::{Warning, WarningLevel};
+use std::collections::HashMap;
+
+use node_sql_catalog::context::Warning;
 use node_sql_catalog::parameters::{ParameterContext, ParameterType};
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::storage::encoding::{push_values, read_values};
+use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::types::{ColumnMeta, Value};
+use node_tables::encoding::{push_values, read_values};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 
 use crate::session::StatementCompletion;
 use crate::session::transactions::Characteristics;

@@ -11,20 +11,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
-use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_catalog::schema::fulltext::{
-    CachedRowCount, FulltextSearch, FulltextSearchMode, ROW_ENTRY_TAG, comparison, index_tokens,
-    indexed_strings, normalize_word, word_prefix, words,
-};
-use node_sql_catalog::storage::catalog_rows::key_after;
-use node_sql_catalog::storage::encoding::{decode_row, index_prefix, prefix_range};
-use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::schema::fulltext_search::{CachedRowCount, FulltextSearch};
+use node_sql_parser::ast::FulltextSearchMode;
 use node_sql_types::collation::CollationRule;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::{index_prefix, key_after, prefix_range};
+use node_store_api::row_store::{Key, KeyRange, ReadMode};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::encoding::decode_row;
+use node_tables::fulltext::{
+    ROW_ENTRY_TAG, comparison, index_tokens, indexed_strings, normalize_word, word_prefix, words,
+};
 
 use crate::connection::QueryEngine;
 use crate::rows::with_txn;
-
 use query_parser::{BooleanOperator, SearchTerm, SearchTerms, parse_boolean_mode, parse_natural_language};
 
 /// Number of index entries read per scan.

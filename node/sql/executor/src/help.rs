@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_frontend::builtin_functions;
 use node_sql_types::like::like_matches;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use crate::information_schema::row_from_cells;
 

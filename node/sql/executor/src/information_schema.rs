@@ -20,26 +20,29 @@ mod visibility;
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::Account;
-use node_sql_catalog::catalog::{Catalog, CheckConstraint, ColumnDef, TableDef, TableStats};
+use node_sql_catalog::catalog::{Catalog, TableStats};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::schema::fulltext::STOP_WORDS;
 use node_sql_catalog::status;
-use node_sql_geometry::SpatialReferenceSystem;
 use node_sql_types::collation::COLLATIONS;
 use node_sql_types::error::SqlResult;
 use node_sql_types::keywords::keywords;
+use node_sql_types::schema::{CheckConstraint, ColumnDef};
+use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::temporal::{DateTime, format_timestamp_in_zone};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_tables::definition::TableDef;
+use node_tables::fulltext::STOP_WORDS;
 
 use accounts::{accounts_with_visible_attributes, grant_table_rows, privileges, role_rows, visible_accounts};
 use columns::{escaped_expression, geometry_columns, statistics};
 use constraints::{key_column_usage, referential_constraints, table_constraints};
-pub(crate) use innodb::status as innodb_status;
-pub(crate) use programs::{charset_cells, datetime_from_seconds, event_name};
 use programs::{parameter_rows, routine_row, trigger_rows};
 use tables::{partitions, size_estimate_cells};
 use views::{column_rows, view_row, view_usage_rows};
+
+pub(crate) use innodb::status as innodb_status;
+pub(crate) use programs::{charset_cells, datetime_from_seconds, event_name};
 pub(crate) use visibility::MetadataVisibility;
 
 const INFORMATION_SCHEMA: &str = "information_schema";

@@ -10,15 +10,15 @@ mod signal;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::ParameterMode;
-use node_sql_catalog::context::{KillSignal, SessionContext, Warning, WarningLevel};
+use node_sql_catalog::context::{KillSignal, SessionContext, Warning};
 use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
-use node_sql_catalog::schema::stored_program::{
-    Block, CompiledRoutine, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
-};
+use node_sql_catalog::schema::stored_program::{CompiledRoutine, convert_for_variable};
 use node_sql_catalog::session::retry::RetryBudget;
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::{RetryReason, SqlError, SqlResult};
+use node_sql_parser::stored_program::{
+    Block, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
+};
+use node_sql_types::error::{NO_EFFECT_WARNING, RetryReason, SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::programs::ParameterMode;
 use node_sql_types::types::{ColumnMeta, Value};
 
 use self::assignments::Conversions;
@@ -155,7 +155,7 @@ pub(crate) fn call(
                 .map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
             has_side_effects |= argument.calls_stored_functions;
         }
-        locals.push(called.program.convert_for_variable(locals.len(), value, runner.context())?);
+        locals.push(convert_for_variable(&called.program, locals.len(), value, runner.context())?);
     }
     run(&called.program, &mut locals, runner)?;
     let outs = parameters.iter().zip(targets).zip(locals);

@@ -38,16 +38,7 @@ mod tests;
 mod virtual_columns;
 mod virtual_table;
 
-pub use node_sql_catalog::accounts::administrator::Administrator;
-pub use node_sql_catalog::plan::IsolationLevel;
-pub use node_sql_catalog::session::cluster_locks;
-pub use node_sql_catalog::storage::export_filter::DroppedDataFilter;
-pub use node_sql_catalog::storage::{catalog_rows, encoding, format_versions, row_store};
-pub use node_sql_catalog::{
-    accounts, column_conversion, context, fault_injection, name_case, parameters, variables,
-};
 pub use node_sql_parser::lexer::decode_statement;
-pub use node_sql_types::{charset, coercibility, collation, error, temporal, time_zone, types};
 
 pub use events::EventScheduler;
 pub use node_sql_functions as functions;

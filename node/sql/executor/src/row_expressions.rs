@@ -3,11 +3,14 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{BindParameterSource, Query};
+use node_sql_catalog::schema::partitions::any_partition_predicate;
 use node_sql_frontend::{translate_for_column, translate_row_expression};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use crate::connection::{BindValues, QueryEngine, with_translate_context};
 use crate::virtual_columns::VirtualColumns;
@@ -38,7 +41,7 @@ impl RowExpressions {
         };
         let partitioning = table.partitioning.as_ref();
         let fits = partitioning
-            .and_then(|all| Some((all.any_partition_predicate(table)?, all.unmatched_value_sql())));
+            .and_then(|all| Some((any_partition_predicate(all, table)?, all.unmatched_value_sql())));
         if !checked && fits.is_none() && table.columns.iter().all(plain) {
             return Ok(None);
         }

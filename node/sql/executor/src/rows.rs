@@ -1,22 +1,20 @@
 //! Applies single-row changes to a table's rows and index entries within a transaction.
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::column_conversion::auto_increment_value;
 use node_sql_catalog::performance_schema::RowIoCounts;
-use node_sql_catalog::schema::indexes::duplicate_entry;
-use node_sql_catalog::schema::multi_valued;
-use node_sql_catalog::storage::catalog_rows::key_after;
-use node_sql_catalog::storage::encoding::{
-    IndexEntry, ROW_INDEX, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries,
-    index_range, row_key,
-};
-use node_sql_catalog::storage::row_store::{
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+use node_store_api::keys::{ROW_INDEX, index_range, key_after};
+use node_store_api::row_store::{
     GapLockKind, HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, ReadMode, RowLockIntent, RowStore, Savepoint,
     StoreError, StoreTxn,
 };
-use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::Value;
+use node_tables::column_conversion::auto_increment_value;
+use node_tables::definition::{IndexDef, TableDef, duplicate_entry};
+use node_tables::encoding::{
+    IndexEntry, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries, row_key,
+};
+use node_tables::multi_valued;
 
 use crate::access_path::ROWS_BY_HIDDEN_KEY;
 use crate::auto_increment::{largest_used_value, record_removed_value};

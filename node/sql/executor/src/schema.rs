@@ -11,36 +11,39 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_locks::RwLock;
-use node_sql_catalog::accounts::{AccountName, Accounts, EffectivePrivileges, Privileges};
-use node_sql_catalog::catalog::{
-    Catalog, DatabaseDef, ReferencingForeignKey, Routine, TableDef, TableState, TableStats,
-};
+use node_sql_catalog::accounts::{Accounts, EffectivePrivileges};
+use node_sql_catalog::catalog::{Catalog, ReferencingForeignKey, TableStats};
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::schema::statistics::TableStatistics;
-use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
+use node_sql_catalog::schema::stored_program::CompiledRoutine;
 use node_sql_catalog::schema::stored_statistics::{MIN_STORED_ROWS, count_small_table};
-use node_sql_catalog::storage::catalog_rows::{
+use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
+use node_sql_parser::stored_program::StoredProgram;
+use node_sql_types::accounts::{AccountName, Privileges};
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::programs::Routine;
+use node_sql_types::types::Value;
+use node_store_api::keys::{ROW_INDEX, index_range};
+use node_store_api::row_store::{
+    Isolation, Key, KeyRange, OpenTransaction, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions,
+};
+use node_tables::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
     routines_ranges, scan_all, table_key, table_version_stamp, tables_range,
 };
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::storage::row_store::{
-    Isolation, Key, KeyRange, OpenTransaction, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions,
-};
-use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
-use node_sql_types::collation::Collation;
-use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::Value;
+use node_tables::definition::{DatabaseDef, TableDef, TableState};
+use node_tables::encoding::decode_row;
 use serde::Deserialize;
 
 use crate::auto_increment::largest_used_value;
 use crate::events::{decode_last_run, last_run_key};
 use crate::session::store::is_local_name;
 use crate::table_damage::TableDamage;
+use table_cache::TableDefinitionCache;
 
 pub(crate) use builtin_routines::is_unsupported_procedure;
-use table_cache::TableDefinitionCache;
 
 /// Returns the definition of a system database, if `name` is one.
 fn system_database(name: &str) -> Option<DatabaseDef> {

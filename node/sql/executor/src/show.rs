@@ -3,22 +3,25 @@
 
 use std::fmt::Write as _;
 
-use node_sql_catalog::accounts::{Account, AccountName, Privileges};
-use node_sql_catalog::catalog::{
-    Catalog, CheckConstraint, ColumnDef, ColumnDefault, CreationCharsets, ForeignKey, IndexDef,
-    ParameterMode, RoutineParameter, TableDef, View,
-};
-use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::plan::{RoleSelection, Show};
-use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
+use node_sql_catalog::accounts::Account;
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_frontend::canonical_expression_text;
+use node_sql_parser::ast::{RoleSelection, Show};
 use node_sql_parser::table_option_order;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::collation::Collation;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::keywords::is_keyword;
 use node_sql_types::literals::{quote_identifier, quote_string, upper_hex};
+use node_sql_types::schema::programs::{
+    CreationCharsets, EventStatus, ParameterMode, RoutineParameter, Schedule, View,
+};
+use node_sql_types::schema::{CheckConstraint, ColumnDef, ColumnDefault, ForeignKey};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_tables::definition::{IndexDef, TableDef};
 
 use crate::ddl::resolve_roles;
 use crate::information_schema::{

@@ -2,17 +2,20 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, StatementPlan, Transaction};
-use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
+use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, StatementPlan};
+use node_sql_catalog::schema::stored_program::{CompiledRoutine, convert_for_variable, get_or_translate};
 use node_sql_catalog::session::caller_state::CallerState;
-use node_sql_catalog::storage::row_store::Savepoint;
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_frontend::{TranslateContext, translate_program_statement};
+use node_sql_parser::ast::Transaction;
+use node_sql_parser::stored_program::{SqlFragment, StoredProgram};
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
+use node_store_api::row_store::Savepoint;
+use node_tables::definition::TableDef;
 
 use crate::connection::{BindValues, QueryEngine, with_current_engine, with_translate_context};
 use crate::definer_context::DefinerContext;
@@ -145,7 +148,8 @@ pub(crate) fn call_function(
             return Err(SqlError::new(1424, text));
         }
         for (position, value) in values.iter_mut().enumerate() {
-            *value = found.program.convert_for_variable(
+            *value = convert_for_variable(
+                &found.program,
                 position,
                 std::mem::replace(value, Value::Null),
                 &engine.context,
@@ -175,7 +179,7 @@ fn table_in_use_error(table: &TableDef) -> SqlError {
 impl StatementRunner for FunctionOrTriggerRunner<'_> {
     fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>> {
         let version = self.engine.context.plan_cache_version(self.engine.store.catalog_version());
-        piece.get_or_translate(version, || {
+        get_or_translate(piece, version, || {
             with_translate_context(&self.engine.context, self.view, |ctx| {
                 translate_program_statement(program, piece, &TranslateContext { nested: true, ..*ctx })
             })

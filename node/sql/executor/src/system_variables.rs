@@ -1,7 +1,7 @@
 //! The rules for assigning a system variable, which sessions share with stored functions and triggers.
 
-use node_sql_catalog::plan::VariableScope;
 use node_sql_catalog::variables::AssignedValue;
+use node_sql_parser::ast::VariableScope;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::connection::QueryEngine;

@@ -6,11 +6,11 @@
 //! until a rebuild has given it a new ID. It stays readable, so that its remaining rows can be saved.
 
 use node_core::dead_ranges::marker_key;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{pending_deletion_key, scan_all};
-use node_sql_catalog::storage::encoding::{index_prefix, prefix_range, table_range};
-use node_sql_catalog::storage::row_store::{KeyRange, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::{index_prefix, prefix_range, table_range};
+use node_store_api::row_store::{KeyRange, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{pending_deletion_key, scan_all};
+use node_tables::definition::TableDef;
 
 /// The live keys of a table that are scheduled for deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use node_core::dead_ranges::DeadRanges;
 use node_core::locks::{AcquireResult, LockMode, LockOwner, LockTable};
 use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
 use node_locks::{Condvar, Mutex, RwLock};
-use node_sql_catalog::storage::catalog_rows::key_after;
-use node_sql_catalog::storage::row_store::{
+use node_store_api::keys::key_after;
+use node_store_api::row_store::{
     Isolation, Key, KeyRange, LockWait, ReadMode, RowStore, Savepoint, StoreError, StoreTxn, TxnOptions,
 };
 

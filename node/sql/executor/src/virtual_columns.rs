@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::column_conversion::convert_silently;
 use node_sql_catalog::plan::{BindParameterSource, Query};
 use node_sql_frontend::translate_for_column;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
+use node_tables::column_conversion::convert_silently;
+use node_tables::definition::TableDef;
 
 use crate::connection::{QueryEngine, with_translate_context};
 use crate::dml::{null_replacement, row_in_time_zone};

@@ -13,18 +13,21 @@ use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::performance_schema::StatementTableIo;
 use node_sql_catalog::plan::{
-    Insert, InsertSource, IsolationLevel, Statement, TableAccess, Update, sqlite_column_name, utc_column_name,
+    Insert, InsertSource, Statement, TableAccess, Update, sqlite_column_name, utc_column_name,
 };
-use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
-use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
+use node_sql_catalog::session::memory_reservation::reserve_cell_memory;
 use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_store_api::keys::{ROW_INDEX, index_range};
+use node_store_api::row_store::{ReadMode, RowStore, StoreTxn};
+use node_tables::definition::TableDef;
+use node_tables::encoding::{Cell, backfilled_value};
 
 use crate::access_path::{
     AccessPath, AccessPlan, Constraint, ConstraintOp, HashJoinKey, OrderTerm, ScanConstraintValue,
@@ -691,7 +694,7 @@ unsafe extern "C" fn column(
         // SAFETY: `context` is valid during this call.
         let result = cursor
             .cell(position)
-            .and_then(Cell::reserve_memory)
+            .and_then(reserve_cell_memory)
             .and_then(|cell| unsafe { set_result(context, cell) });
         to_sqlite_code(result, cursor)
     })

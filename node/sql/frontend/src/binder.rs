@@ -3,24 +3,24 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::catalog::{DatabaseDef, TableDef};
 use node_sql_catalog::plan::{
-    BindParameterSource, ExplainTable, LockedTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableName,
-    TableReference,
+    BindParameterSource, ExplainTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableReference,
 };
-use node_sql_catalog::schema::stored_program::LocalVariable;
 use node_sql_functions::OperandInfo;
-use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, QualifiedName, TableRefId};
+use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, LockedTable, QualifiedName, TableRefId};
 use node_sql_parser::identifiers::canonical_database;
+use node_sql_parser::stored_program::LocalVariable;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::charset::replace_unrepresentable;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_tables::definition::{DatabaseDef, TableDef};
 
 use super::TranslateContext;
 use super::privileges::AccessedObjects;

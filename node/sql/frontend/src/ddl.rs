@@ -14,32 +14,30 @@ pub(crate) mod views;
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{
-    ColumnDef, ColumnDefault, CreationCharsets, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
-    IndexDef, TableDef, View, ViewAlgorithm,
-};
-use node_sql_catalog::plan::{
-    AlterAction, ColumnPosition, CreateTableSelect, Ddl, IndexSpec, InsertKind, TableAccess, TableName,
-    TableReference,
-};
+use node_sql_catalog::plan::{CreateTableSelect, Ddl, TableAccess, TableReference};
 use node_sql_catalog::schema::indexes::{
     build_index_def, check_key_lengths, check_key_part, column_ordinal, longest_prefix, non_redundant_indexes,
 };
-use node_sql_catalog::schema::multi_valued;
-use node_sql_catalog::storage::catalog_rows::table_version_stamp;
 use node_sql_parser::ast::{
-    AlterItem, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName, Query,
-    TableElement, TableOptions, ViewOrProgramOptions,
+    AlterAction, AlterItem, ColumnPosition, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec,
+    IndexSpec, InsertKind, QualifiedName, Query, TableElement, TableOptions, ViewOrProgramOptions,
 };
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_table_name, contains_ignore_case};
 use node_sql_parser::lexer::{Token, TokenKind, tokenize};
 use node_sql_parser::{parse_expression_text, referenced_column_names, subexpression_text};
+use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::programs::{CreationCharsets, View, ViewAlgorithm};
+use node_sql_types::schema::{
+    ColumnDef, ColumnDefault, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn, TableName,
+};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnType, LobKind};
+use node_tables::catalog_rows::table_version_stamp;
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::multi_valued;
 
 use super::binder::Binder;
 use super::translate_row_expression;
@@ -330,7 +328,7 @@ impl Binder<'_> {
             return Err(SqlError::view_select_tmptable(&used.table.name));
         }
         let is_self_reference =
-            |used: &TableReference| used.table.view.is_some() && TableName::from_table(&used.table) == *view;
+            |used: &TableReference| used.table.view.is_some() && used.table.table_name() == *view;
         if tables.iter().any(is_self_reference) {
             return Err(SqlError::no_such_table(&view.database, &view.table));
         }
@@ -435,11 +433,7 @@ impl Binder<'_> {
         }
         self.check_constraint_names_unique(&added, Some(table.id))?;
         let actions = self.add_hidden_column_actions(&table, actions)?;
-        Ok(Ddl::Alter {
-            table: TableName::from_table(&table),
-            actions,
-            planned_stamp: table_version_stamp(&table),
-        })
+        Ok(Ddl::Alter { table: table.table_name(), actions, planned_stamp: table_version_stamp(&table) })
     }
 
     /// Returns the hidden generated columns that a functional index needs and the table does not have yet.

@@ -8,19 +8,21 @@ pub(crate) mod upsert;
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::catalog::{ColumnDefault, TableDef, ViewCheckOption};
-use node_sql_catalog::column_conversion::implicit_default;
 use node_sql_catalog::plan::{
-    BindParameterSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue,
-    Query, Statement, TableAccess, TableName, ViewOrPartitionChecks,
+    BindParameterSource, Delete, DeleteTarget, Insert, InsertRow, InsertSource, InsertValue, Query,
+    Statement, TableAccess, ViewOrPartitionChecks,
 };
 use node_sql_parser::ast::{
-    Expr, ExprKind, InsertStatement, InsertValues, QualifiedName, QueryBody, RowSelectionClauses,
+    Expr, ExprKind, InsertKind, InsertStatement, InsertValues, QualifiedName, QueryBody, RowSelectionClauses,
     SelectListItem, TableRef,
 };
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ColumnDefault;
+use node_sql_types::schema::programs::ViewCheckOption;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_tables::column_conversion::implicit_default;
+use node_tables::definition::TableDef;
 
 use super::binder::{Binder, TargetTable};
 use super::privileges::AccessedObjects;
@@ -32,7 +34,6 @@ use crate::expression::aggregates::has_aggregate;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::query::or_factoring::factor_disjunctions;
-
 use assignment::convert_hex_literals;
 
 impl Binder<'_> {
@@ -216,11 +217,7 @@ impl Binder<'_> {
             self.mode.local_check = false;
         }
         self.mode.definer = outer;
-        Ok(Some(ViewOrPartitionChecks {
-            view: TableName::from_table(view),
-            checks,
-            is_partition_list: false,
-        }))
+        Ok(Some(ViewOrPartitionChecks { view: view.table_name(), checks, is_partition_list: false }))
     }
 
     /// Plans the check that a modified row belongs to one of the listed partitions.
@@ -241,11 +238,7 @@ impl Binder<'_> {
             id: Default::default(),
         };
         let checks = self.plan_row_in_view_check(&some, table.id)?.into_iter().collect();
-        Ok(Some(ViewOrPartitionChecks {
-            view: TableName::from_table(table),
-            checks,
-            is_partition_list: true,
-        }))
+        Ok(Some(ViewOrPartitionChecks { view: table.table_name(), checks, is_partition_list: true }))
     }
 
     /// Plans a query that tests whether a modified row is visible through `table_ref`, such as a view. The

@@ -25,13 +25,12 @@ pub(crate) mod user_variables;
 pub(crate) mod volatility;
 pub(crate) mod windows;
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
-use node_sql_catalog::plan::VariableScope;
-use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody};
+use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody, VariableScope};
 use node_sql_parser::literals::canonical_temporal_literal;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value, flags};
 
 use super::binder::Binder;

@@ -1,7 +1,6 @@
 //! Recognizes DDL by its syntax alone, for statements that cannot be planned.
 
-use node_sql_catalog::plan::{self, Ddl};
-use node_sql_parser::ast::Statement;
+use node_sql_parser::ast::{Command, DdlCommand, Statement};
 use node_sql_parser::parse_statement;
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_types::sql_mode::SqlMode;
@@ -18,8 +17,8 @@ fn commits(statement: &Statement) -> bool {
     match statement {
         Statement::CreateTable(table) => !table.temporary,
         Statement::CreateTableLike { temporary, .. } => !temporary,
-        Statement::Preplanned(planned) => {
-            matches!(&**planned, plan::Statement::Ddl(ddl) if !matches!(ddl, Ddl::DropTable { temporary: true, .. }))
+        Statement::Command(command) => {
+            matches!(&**command, Command::Ddl(ddl) if !matches!(ddl, DdlCommand::DropTable { temporary: true, .. }))
         }
         Statement::AlterDatabase(..)
         | Statement::AlterTable(..)

@@ -25,16 +25,20 @@ mod variable_assignment;
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, ColumnDef, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::{SessionHost, SessionState};
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext};
 use node_sql_catalog::plan::{Query, Statement, StatementPlan, TableAccess};
-use node_sql_catalog::schema::stored_program::{FragmentTarget, SqlFragment, StoredProgram};
 use node_sql_parser::stack_guard::with_stack_for_statement;
+use node_sql_parser::stored_program::{FragmentTarget, SqlFragment, StoredProgram};
 use node_sql_parser::{ParsedStatement, parse_expression_text, parse_statement, statement_time_limit};
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, Value};
+use node_tables::definition::TableDef;
+
+use sql::sql;
 
 pub use ddl::canonical_expression::canonical_expression_text;
 pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
@@ -48,7 +52,6 @@ pub use expression::functions::builtin_functions;
 pub use expression::out_of_range::out_of_range_expression;
 pub use expression::type_rules::{TypeClass, type_class};
 pub use implicit_commit::is_committing_ddl;
-use sql::sql;
 
 /// The catalog, session and instance state that translation depends on.
 #[derive(Clone, Copy)]

@@ -1,16 +1,17 @@
 //! Binding of UPDATE and TRUNCATE on `performance_schema` and log tables, and of histogram and CHECKSUM TABLE
 //! statements.
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::IndexDef;
 use node_sql_catalog::plan::{
-    ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange, Statement, TableName,
+    ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange, Statement,
 };
 use node_sql_parser::ast::{
     Assignment, Expr, QualifiedName, Query, QueryBody, RowSelectionClauses, Select, SelectListItem, TableRef,
 };
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
+use node_sql_types::schema::TableName;
+use node_tables::definition::IndexDef;
 
 use super::binder::Binder;
 use super::privileges::TableUsage;

@@ -13,12 +13,14 @@ mod variables;
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{Account, AccountName, EffectivePrivileges, Privileges};
-use node_sql_catalog::plan::TableName;
+use node_sql_catalog::accounts::{Account, EffectivePrivileges};
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
 
 use crate::binder::Binder;
 use crate::system_tables;
+
 pub(crate) use access_tracking::{AccessedObjects, ColumnSource, TableUsage};
 
 /// The account whose privileges a statement, or the query of a view, runs with.
@@ -125,8 +127,7 @@ impl Principal {
 /// Returns the name under which a table's grants are stored. This differs for system tables, whose lookup is
 /// case-insensitive.
 fn canonical_table_name(name: &TableName) -> TableName {
-    system_tables::table(&name.database, &name.table)
-        .map_or_else(|| name.clone(), |table| TableName::from_table(&table))
+    system_tables::table(&name.database, &name.table).map_or_else(|| name.clone(), |table| table.table_name())
 }
 
 impl Binder<'_> {

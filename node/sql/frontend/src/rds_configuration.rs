@@ -1,10 +1,10 @@
 //! Binding of UPDATE on `mysql.rds_configuration`.
 
-use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::Statement;
 use node_sql_parser::ast::{
     Assignment, Query, QueryBody, RowSelectionClauses, Select, SelectListItem, TableRef,
 };
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::binder::Binder;

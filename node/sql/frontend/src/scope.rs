@@ -3,12 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::sqlite_column_name;
 use node_sql_parser::ast::{Expr, Window};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, flags};
+use node_tables::definition::TableDef;
 
 use super::sql::{Sql, quote_identifier, sql};
 use crate::expression::type_rules::max_char_length;

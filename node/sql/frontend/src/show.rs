@@ -1,10 +1,12 @@
 //! Binding of SHOW. Most variants are queries on `information_schema`, translated like any other query.
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::plan::{Show, Statement, TableName};
-use node_sql_parser::ast::{QualifiedName, ShowKind, ShowStatement};
+use node_sql_catalog::plan::Statement;
+use node_sql_catalog::schema::partitions::predicate_for_names;
+use node_sql_parser::ast::{QualifiedName, Show, ShowKind, ShowStatement};
 use node_sql_types::error::SqlResult;
 use node_sql_types::literals::{quote_identifier, quote_string};
+use node_sql_types::schema::TableName;
+use node_tables::definition::TableDef;
 
 use super::binder::Binder;
 use super::dml::table_ref_for;
@@ -14,7 +16,7 @@ impl Binder<'_> {
     pub(crate) fn bind_show(&mut self, show: ShowStatement) -> SqlResult<Statement> {
         let pattern = show.like.as_ref().map_or(String::new(), |like| format!(" ({like})"));
         let (mut sql, like) = match show.kind {
-            ShowKind::Computed(show) => return self.finish_parser_built_plan(Statement::Show(show)),
+            ShowKind::Computed(show) => return self.finish_command_plan(Statement::Show(show)),
             ShowKind::CreateTable(name, view) => {
                 self.check_table_lock(&name, &name.name, Default::default(), false)?;
                 let table = if view { self.resolve_view(&name)?.0 } else { self.resolve_table(&name)? };
@@ -132,7 +134,7 @@ impl Binder<'_> {
 
 /// Returns whether the table has all the named partitions.
 fn has_partitions(table: &TableDef, names: &[String]) -> bool {
-    table.partitioning.as_ref().is_some_and(|all| all.predicate_for_names(table, names).is_ok())
+    table.partitioning.as_ref().is_some_and(|all| predicate_for_names(all, table, names).is_ok())
 }
 
 /// Returns a WHERE clause that selects the `information_schema` rows for one table.

@@ -1,24 +1,25 @@
 //! The binder's entry point, which dispatches on the kind of statement.
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{Routine, Trigger, check_identifier_length};
-use node_sql_catalog::fault_injection::InjectedFault;
-use node_sql_catalog::fault_injection::rules::FaultRule;
-use node_sql_catalog::plan::BinaryLogChange;
 use node_sql_catalog::plan::{
-    AccountChange, AlterAction, AssignmentTarget, BindParameterSource, CallStatement, Ddl, ExplainStatement,
-    GetDiagnostics, InstrumentationChange, LimitOffset, LockStatement, Query, RoleSelection, SetItem,
-    SetValue, Show, Statement, TableName,
+    AssignmentTarget, BinaryLogChange, BindParameterSource, CallStatement, Ddl, ExplainStatement,
+    GetDiagnostics, InstrumentationChange, LimitOffset, Query, SetItem, SetValue, Statement,
 };
 use node_sql_parser::ast::{
-    AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, QualifiedName, Query as AstQuery, QueryBody,
-    Select, SelectListItem, SetAssignment, Statement as Ast, VariablePrefix,
+    AccountChange, AlterAction, AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, LockStatement,
+    QualifiedName, Query as AstQuery, QueryBody, RoleSelection, Select, SelectListItem, SetAssignment, Show,
+    Statement as Ast, VariablePrefix,
 };
 use node_sql_parser::column_types::with_collation;
-use node_sql_parser::identifiers::{check_database_name, check_name, check_table_name};
+use node_sql_parser::identifiers::{
+    check_database_name, check_identifier_length, check_name, check_table_name,
+};
 use node_sql_parser::parse;
 use node_sql_parser::program_rules::check_trigger_row_references;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::{FaultRule, InjectedFault};
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::{Routine, Trigger};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
@@ -97,10 +98,10 @@ impl Binder<'_> {
             Ast::TableMaintenance { operation, tables, partitions } => {
                 self.bind_table_maintenance(&operation, &tables, partitions.as_deref())?
             }
-            Ast::Preplanned(ready) => self.finish_parser_built_plan(*ready)?,
+            Ast::Command(command) => self.finish_command_plan((*command).into())?,
             Ast::Grant { privileges, routine, on, accounts, grant_option: option, revoke, if_exists } => {
                 let grants = self.resolve_grants(privileges, routine, &on, option, revoke)?;
-                self.finish_parser_built_plan(Statement::Ddl(Ddl::Accounts(match revoke {
+                self.finish_command_plan(Statement::Ddl(Ddl::Accounts(match revoke {
                     true => AccountChange::Revoke { grants, from: accounts, if_exists },
                     false => AccountChange::Grant { grants, to: accounts },
                 })))?
@@ -147,11 +148,11 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Completes a plan built by the parser: fills in the session's database and account, and checks
+    /// Completes the plan of a command: fills in the session's database and account, and checks
     /// privileges.
-    pub(super) fn finish_parser_built_plan(&mut self, mut planned: Statement) -> SqlResult<Statement> {
+    pub(super) fn finish_command_plan(&mut self, mut planned: Statement) -> SqlResult<Statement> {
         self.fill_session_defaults(&mut planned)?;
-        self.authorize_parser_built_plan(&planned)?;
+        self.authorize_command_plan(&planned)?;
         Ok(match &mut planned {
             Statement::Show(Show::CreateDatabase { name, .. }) => {
                 *name = self.require_database(name)?.name;
@@ -266,7 +267,7 @@ impl Binder<'_> {
                 "BASE TABLE",
             ));
         }
-        let like = TableName::from_table(&source_table);
+        let like = source_table.table_name();
         if name == like && !if_not_exists && (temporary || source_table.temporary.is_none()) {
             return Err(SqlError::non_unique_table_alias(&like.table));
         }
@@ -337,7 +338,7 @@ impl Binder<'_> {
             return Err(SqlError::trigger_in_wrong_schema());
         }
         let sql_mode = self.ctx.session.variables.sql_mode();
-        check_trigger_row_references(&trigger, sql_mode, &on)?;
+        check_trigger_row_references(&trigger, sql_mode, &on.columns)?;
         let (definer, made_with) = (self.resolve_definer(definer)?, self.creation_charsets(&on.database)?);
         let trigger = Trigger {
             name: name.name,
@@ -347,7 +348,7 @@ impl Binder<'_> {
             ..trigger
         };
         crate::ddl::stored_programs::compile_trigger(&on, &trigger, self.engine_version())?;
-        Ok((TableName::from_table(&on), Box::new(trigger)))
+        Ok((on.table_name(), Box::new(trigger)))
     }
 
     fn resolve_into_target(&self, into: IntoTarget) -> SqlResult<AssignmentTarget> {

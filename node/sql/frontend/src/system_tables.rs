@@ -6,12 +6,13 @@ mod sys;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::name_case::lower_case_table_names;
 use node_sql_catalog::schema::column_spec::ColumnSpec;
 use node_sql_parser::parse_column_type;
 use node_sql_types::collation::Collation;
+use node_sql_types::name_case::lower_case_table_names;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::ColumnType;
+use node_tables::definition::TableDef;
 
 pub(crate) use privileges::SystemTableReadPrivileges;
 

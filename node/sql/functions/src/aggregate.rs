@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 
-use node_sql_catalog::context::{SessionContext, WarningLevel};
+use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::session::memory_reservation;
-use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::error::SqlError;
+use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::numeric_order::{push_decimal_key, time_micros};
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 use num_bigint::BigInt;
 
 use super::big_decimal::BigDecimal;

@@ -1,11 +1,11 @@
 //! Functions for the assignments of UPDATE and INSERT, and for the columns of recursive CTEs.
 
-use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::column_conversion::{ColumnConverter, convert_silently};
-use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::Value;
+use node_tables::column_conversion::{ColumnConverter, convert_silently};
 
 use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 

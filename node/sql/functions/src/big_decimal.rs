@@ -1,8 +1,8 @@
 //! Arbitrary-precision decimals for values that exceed 128 bits. MySQL computes with up to 81 digits.
 
-use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 use num_bigint::BigInt;
 
 use super::sqlite_binding::{FunctionResult, NullOrError};

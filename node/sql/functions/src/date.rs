@@ -2,10 +2,8 @@
 
 use std::borrow::Cow;
 
-use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::error::SqlError;
-
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
 use node_sql_types::numeric_order::parse_leading_double;
 use node_sql_types::sql_mode::SqlMode;
@@ -16,6 +14,7 @@ use node_sql_types::temporal::{
 };
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset, stored_timestamp};
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 
 use super::clock::{local_now, session_locale_names, session_zone};
 use super::date_format::format_datetime;

@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use node_sql_catalog::context::{SessionContext, WarningLevel};
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::WarningLevel;
 use node_sql_types::locales::{LocaleNames, locale_names};
 use node_sql_types::temporal::{
     AllowedZeroDates, DateTime, civil_from_days, days_from_civil, expand_two_digit_year, format_time,

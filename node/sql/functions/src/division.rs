@@ -1,6 +1,6 @@
 //! The scale of a decimal quotient.
 
-use node_sql_catalog::storage::encoding::Cell;
+use node_tables::encoding::Cell;
 
 use super::sqlite_binding::{Args, FunctionResult};
 

@@ -1,14 +1,15 @@
 //! Argument handling and errors of the spatial SQL functions. The computations are in `node-sql-geometry`.
 
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::storage::encoding::Cell;
 use node_sql_geometry::{
-    AxisOrder, Geometry, Merge, Shape, SpatialReferenceSystem, SpatialRelation, apply_set_operation,
-    build_from_parts, convex_hull, envelope, geometry_kind, invalid_gis_data_error, is_empty, is_valid,
-    metres_per_unit, parts, relation_holds, simplify, sphere_distance,
+    AxisOrder, Geometry, Merge, Shape, SpatialRelation, apply_set_operation, build_from_parts, convex_hull,
+    envelope, geometry_kind, invalid_gis_data_error, is_empty, is_valid, metres_per_unit, parts,
+    relation_holds, simplify, sphere_distance,
 };
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::{GeometryKind as Kind, Value};
+use node_tables::encoding::Cell;
 
 use super::signature::{BuiltinFunction, function};
 use super::sqlite_binding::{Args, FunctionResult, NullOrError};

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use node_binlog::GtidSet;
-use node_sql_catalog::binary_log::{LogPosition, PositionRequest};
 use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::log_position::{LogPosition, PositionRequest};
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 

@@ -9,13 +9,13 @@ use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use flate2::{Compression, Crc};
 use md5::Md5;
-use node_sql_catalog::context::{SessionContext, WarningLevel};
+use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::performance_schema;
-use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::error::SqlError;
+use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::literals::lower_hex;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEEP, sorted_members};
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 use serde_json::value::RawValue;
 
 use super::hashing::base64;

@@ -1,14 +1,14 @@
 //! Converts JSON values to SQL types.
 
-use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::column_conversion::{ColumnConverter, integer_value, rounded_integer};
-use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::json::{Json, JsonNumber};
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::temporal::{AllowedZeroDates, parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
+use node_tables::column_conversion::{ColumnConverter, integer_value, rounded_integer};
 
 use super::json::document;
 use super::json_path::{find_by_path, parse_path};

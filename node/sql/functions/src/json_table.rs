@@ -3,114 +3,57 @@
 use std::iter::repeat_n;
 
 use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_parser::ast::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
 use node_sql_types::types::{ColumnType, Value};
-use serde::{Deserialize, Serialize};
 
 use super::json::document;
 use super::json_conversion::{convert_json, convert_strictly};
 use super::json_path::{find_by_path, parse_path};
 use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 
-/// A `path COLUMNS (…)` clause.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct JsonTableSpec {
-    pub path: String,
-    pub columns: Vec<JsonTableColumn>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum JsonTableColumn {
-    /// FOR ORDINALITY.
-    #[serde(rename = "Number")]
-    Ordinality(String),
-    /// EXISTS PATH.
-    Exists {
-        name: String,
-        ty: ColumnType,
-        path: String,
-    },
-    Value {
-        name: String,
-        ty: ColumnType,
-        path: String,
-        on_empty: JsonTableFallback,
-        on_error: JsonTableFallback,
-    },
-    Nested(JsonTableSpec),
-}
-
-/// The action of an ON EMPTY or ON ERROR clause.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum JsonTableFallback {
-    Null,
-    /// The default value, as JSON text.
-    Default(String),
-    Error,
-}
-
-impl JsonTableSpec {
-    /// Returns all columns in order, including those of nested paths.
-    pub fn columns(&self) -> Vec<(&str, &ColumnType)> {
-        let mut all = Vec::new();
-        for column in &self.columns {
-            match column {
-                JsonTableColumn::Ordinality(name) => all.push((name.as_str(), &ColumnType::INT)),
-                JsonTableColumn::Exists { name, ty, .. } | JsonTableColumn::Value { name, ty, .. } => {
-                    all.push((name.as_str(), ty));
+fn evaluate_rows(spec: &JsonTableSpec, document: &Json, kill: &KillSignal) -> FunctionResult<Vec<Vec<Json>>> {
+    let mut all = Vec::new();
+    for (item, number) in find_by_path(document, &parse_path(&spec.path)?, kill)?.into_iter().zip(1_i64..) {
+        let (mut row, mut nested) = (Vec::new(), Vec::new());
+        for column in &spec.columns {
+            row.push(match column {
+                JsonTableColumn::Ordinality(_) => Json::from(number),
+                JsonTableColumn::Exists { name, ty, path } => {
+                    let exists = !find_by_path(item, &parse_path(path)?, kill)?.is_empty();
+                    encode_cell(convert_strictly(exists.into(), name, ty)?)
                 }
-                JsonTableColumn::Nested(rows) => all.extend(rows.columns()),
+                JsonTableColumn::Value { name, ty, path, on_empty, on_error } => {
+                    match find_by_path(item, &parse_path(path)?, kill)?.as_slice() {
+                        [] => apply_on_empty_or_error(on_empty, name, ty, || {
+                            SqlError::missing_json_table_value(name)
+                        })?,
+                        values => column_value(values, name, ty).or_else(|error| {
+                            apply_on_empty_or_error(on_error, name, ty, || map_conversion_error(error, name))
+                        })?,
+                    }
+                }
+                JsonTableColumn::Nested(rows) => {
+                    nested.push((row.len(), evaluate_rows(rows, item, kill)?));
+                    row.extend(repeat_n(Json::Null, rows.columns().len()));
+                    continue;
+                }
+            });
+        }
+        if nested.iter().all(|(_, rows)| rows.is_empty()) {
+            all.push(row);
+            continue;
+        }
+        for (at, rows) in nested {
+            for inner in rows {
+                let mut one = row.clone();
+                one[at..at + inner.len()].clone_from_slice(&inner);
+                all.push(one);
             }
         }
-        all
     }
-
-    fn evaluate_rows(&self, document: &Json, kill: &KillSignal) -> FunctionResult<Vec<Vec<Json>>> {
-        let mut all = Vec::new();
-        for (item, number) in find_by_path(document, &parse_path(&self.path)?, kill)?.into_iter().zip(1_i64..)
-        {
-            let (mut row, mut nested) = (Vec::new(), Vec::new());
-            for column in &self.columns {
-                row.push(match column {
-                    JsonTableColumn::Ordinality(_) => Json::from(number),
-                    JsonTableColumn::Exists { name, ty, path } => {
-                        let exists = !find_by_path(item, &parse_path(path)?, kill)?.is_empty();
-                        encode_cell(convert_strictly(exists.into(), name, ty)?)
-                    }
-                    JsonTableColumn::Value { name, ty, path, on_empty, on_error } => {
-                        match find_by_path(item, &parse_path(path)?, kill)?.as_slice() {
-                            [] => apply_on_empty_or_error(on_empty, name, ty, || {
-                                SqlError::missing_json_table_value(name)
-                            })?,
-                            values => column_value(values, name, ty).or_else(|error| {
-                                apply_on_empty_or_error(on_error, name, ty, || {
-                                    map_conversion_error(error, name)
-                                })
-                            })?,
-                        }
-                    }
-                    JsonTableColumn::Nested(rows) => {
-                        nested.push((row.len(), rows.evaluate_rows(item, kill)?));
-                        row.extend(repeat_n(Json::Null, rows.columns().len()));
-                        continue;
-                    }
-                });
-            }
-            if nested.iter().all(|(_, rows)| rows.is_empty()) {
-                all.push(row);
-                continue;
-            }
-            for (at, rows) in nested {
-                for inner in rows {
-                    let mut one = row.clone();
-                    one[at..at + inner.len()].clone_from_slice(&inner);
-                    all.push(one);
-                }
-            }
-        }
-        Ok(all)
-    }
+    Ok(all)
 }
 
 /// Converts the JSON values that a column's path matched to the value of that JSON_TABLE column.
@@ -177,7 +120,7 @@ fn apply_on_empty_or_error(
 fn json_rows(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let document = document(args, 0)?;
     let rows: JsonTableSpec = serde_json::from_str(&args.text(1)?).map_err(SqlError::internal)?;
-    let rows = rows.evaluate_rows(&document, args.kill_signal())?;
+    let rows = evaluate_rows(&rows, &document, args.kill_signal())?;
     Ok(Json::Array(rows.into_iter().map(Json::Array).collect()).to_string().into())
 }
 

@@ -41,22 +41,22 @@ use std::collections::{HashMap, HashSet};
 use std::ffi::c_int;
 use std::sync::OnceLock;
 
-use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_types::error::SqlResult;
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::{SqlResult, WarningLevel};
 use rusqlite::Connection;
+
+use sqlite_binding::{DETERMINISTIC, FunctionKind, READS_JSON_SUBTYPE, RETURNS_JSON, SqliteFunction};
 
 pub use date_format::max_formatted_length;
 pub use division::quotient_scale;
 pub use flate2::Crc;
 pub use hashing::base64;
 pub use json_conversion::json_conversion_kind;
-pub use json_table::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 pub use signature::{
     ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,
     ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, signatures,
 };
 pub use sqlite_binding::{Args, FunctionResult, ScalarFn};
-use sqlite_binding::{DETERMINISTIC, FunctionKind, READS_JSON_SUBTYPE, RETURNS_JSON, SqliteFunction};
 pub use zero_copy_results::{MIN_SHARED_BYTES, set_large_result};
 
 /// Raises warning 1292 for a string of which only a prefix was used, because the rest was invalid or too

@@ -1,12 +1,12 @@
 //! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
-use node_sql_catalog::column_conversion::{self, integer_value, rounded_integer};
-use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::error::SqlError;
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double, parse_leading_number};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{Value, format_float, shortest_decimal};
+use node_tables::column_conversion::{self, integer_value, rounded_integer};
+use node_tables::encoding::Cell;
 use num_bigint::BigInt;
 
 use super::big_decimal::{BigDecimal, decimal_overflow_error};

@@ -4,10 +4,9 @@
 //! ([`Args::check_packet_limit`]). MySQL lets other functions return more, so they get a higher limit that
 //! only protects the instance's memory ([`Args::check_memory_limit`]).
 
-use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::session::memory_reservation;
-use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::error::SqlError;
+use node_sql_types::error::{SqlError, WarningLevel};
+use node_tables::encoding::Cell;
 
 use super::sqlite_binding::{Args, FunctionResult, NullOrError};
 

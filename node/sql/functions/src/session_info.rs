@@ -4,10 +4,10 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::binary_log::is_position_variable;
 use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::log_position::is_position_variable;
 use node_sql_catalog::session::user_variable_type::UserVariableType;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;

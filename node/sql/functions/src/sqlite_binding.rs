@@ -13,9 +13,9 @@ use std::sync::Arc;
 use libsqlite3_sys as ffi;
 use node_sql_catalog::context::{KillSignal, SessionContext};
 use node_sql_catalog::session::memory_reservation;
-use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 use rusqlite::Connection;
 
 use super::zero_copy_results::{MIN_SHARED_BYTES, set_large_result};

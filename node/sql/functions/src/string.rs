@@ -1,13 +1,13 @@
 //! SQL string functions.
 
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::charset::{Charset, decode_exactly, replace_unrepresentable};
 use node_sql_types::collation::{Collation, CollationRule, compare, comparison_by_sqlite_name, push_weights};
 use node_sql_types::error::SqlError;
 use node_sql_types::like::like_matches_cancellable;
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 
 use super::signature::{BuiltinFunction, Operands, function};
 use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};

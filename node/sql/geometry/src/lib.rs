@@ -16,11 +16,12 @@ mod wkt;
 
 use geo::{Coord, CoordsIter, LineString, MapCoords, Polygon};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::GeometryKind;
 
 pub use measure::{convex_hull, envelope, simplify, sphere_distance};
 pub use relations::{Merge, SpatialRelation, apply_set_operation, is_empty, is_valid, relation_holds};
-pub use srs::{SpatialReferenceSystem, metres_per_unit};
+pub use srs::metres_per_unit;
 
 /// A geometry's coordinates, without a spatial reference system.
 pub type Shape = geo::Geometry<f64>;

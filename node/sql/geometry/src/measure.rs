@@ -9,7 +9,7 @@ use geo::{
 };
 use node_sql_types::error::{SqlError, SqlResult};
 
-use crate::srs::check_geographic_range;
+use crate::srs::{Andoyer, check_geographic_range};
 use crate::{Geometry, Shape, geometry_kind, parts};
 
 /// Returns the error for a spatial operation that is not implemented: 3618 in a geographic reference system,
@@ -43,7 +43,7 @@ impl Geometry {
         if self.shape.is_empty() || other.shape.is_empty() {
             return Ok(None);
         }
-        let Some(ellipsoid) = self.reference_system()?.ellipsoid else {
+        let Some(ellipsoid) = self.reference_system()?.ellipsoid.map(Andoyer) else {
             return Ok(Some(Euclidean.distance(&self.shape, &other.shape)));
         };
         if let (Some(one), Some(other)) = (as_points(&self.shape), as_points(&other.shape)) {
@@ -68,7 +68,7 @@ impl Geometry {
     pub fn length(&self) -> SqlResult<Option<f64>> {
         let ellipsoid = self.reference_system()?.ellipsoid;
         let length = |line: &LineString| {
-            ellipsoid.map_or_else(|| Euclidean.length(line), |ellipsoid| ellipsoid.length(line))
+            ellipsoid.map_or_else(|| Euclidean.length(line), |ellipsoid| Andoyer(ellipsoid).length(line))
         };
         Ok(match &self.shape {
             Shape::LineString(line) => Some(length(line)),

@@ -1,15 +1,27 @@
 //! The syntax tree of MySQL statements, before name resolution.
 
+mod accounts;
+mod alter;
+mod commands;
+mod handler;
+mod json_table;
+mod show;
 mod statements;
+mod xa;
 
 use std::iter::once;
 
-use node_sql_catalog::plan::VariableScope;
-use node_sql_catalog::schema::fulltext::FulltextSearchMode;
-use node_sql_functions::JsonTableSpec;
 use node_sql_types::types::ColumnType;
+use serde::{Deserialize, Serialize};
 
+pub use accounts::*;
+pub use alter::*;
+pub use commands::*;
+pub use handler::*;
+pub use json_table::*;
+pub use show::*;
 pub use statements::*;
+pub use xa::*;
 
 /// An expression and its byte range in the statement. The source text is the default name of a result column.
 #[derive(Clone, Debug)]
@@ -603,4 +615,12 @@ impl QualifiedName {
     pub fn into_parts(self) -> (String, String) {
         (self.database.unwrap_or_default(), self.name)
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FulltextSearchMode {
+    Natural,
+    /// WITH QUERY EXPANSION.
+    Expanded,
+    Boolean,
 }

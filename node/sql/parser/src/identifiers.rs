@@ -1,6 +1,5 @@
 //! Validation and comparison of identifiers.
 
-use node_sql_catalog::catalog::check_identifier_length;
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// Rejects an identifier that is too long, is empty or ends in a space. `make_error` builds the error for the
@@ -32,4 +31,12 @@ pub fn canonical_database(name: &str) -> String {
 
 pub fn contains_ignore_case(name: &str, names: &[impl AsRef<str>]) -> bool {
     names.iter().any(|other| other.as_ref().eq_ignore_ascii_case(name))
+}
+
+/// Fails with error 1059 if an identifier is longer than 64 characters.
+pub fn check_identifier_length(name: &str) -> SqlResult<()> {
+    match name.chars().count() > 64 {
+        true => Err(SqlError::new(1059, format!("Identifier name '{name}' is too long"))),
+        false => Ok(()),
+    }
 }

@@ -9,6 +9,7 @@
 
 pub mod ast;
 pub mod column_types;
+pub mod credentials;
 mod deprecations;
 pub mod functions;
 pub mod identifiers;
@@ -19,12 +20,12 @@ pub mod print;
 pub mod program_rules;
 pub mod redaction;
 pub mod stack_guard;
+pub mod stored_program;
 
-use node_sql_catalog::catalog::View;
-use node_sql_catalog::catalog::{Routine, RoutineCharacteristics};
 use node_sql_types::collation::Collation;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::programs::{Routine, RoutineCharacteristics, View};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::ColumnType;
 

@@ -21,13 +21,13 @@ mod statement;
 mod types;
 mod windows;
 
-use node_sql_catalog::name_case::fold_name;
-use node_sql_catalog::plan::{self, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_reserved_in;
+use node_sql_types::name_case::fold_name;
+use node_sql_types::schema::TableName;
 use node_sql_types::sql_mode::SqlMode;
 
-use crate::ast::{QualifiedName, Statement};
+use crate::ast::{Command, QualifiedName, Statement};
 use crate::deprecations::deprecation_warnings;
 use crate::functions::is_space_sensitive_function;
 use crate::identifiers::check_table_name;
@@ -100,7 +100,7 @@ pub fn parse_statement(text: &str, mode: SqlMode) -> SqlResult<ParsedStatement> 
         return match text.trim() {
             "" => Err(SqlError::empty_query()),
             _ => {
-                let statement = plan::Statement::NoOp.into();
+                let statement = Command::NoOp.into();
                 Ok(ParsedStatement { statement, parameters: 0, warnings: Vec::new(), assigned: Vec::new() })
             }
         };

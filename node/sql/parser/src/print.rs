@@ -1,11 +1,10 @@
 //! Prints expressions in the canonical form that MySQL uses in table and view definitions: identifiers are
 //! quoted, function synonyms are normalized, every operation is parenthesized, and NOT is pushed inwards.
 
-use node_sql_catalog::schema::fulltext::FulltextSearchMode;
 use node_sql_types::literals::{lower_hex, quote_identifier};
 use node_sql_types::types::ColumnType;
 
-use crate::ast::{BinaryOp, Expr, ExprKind, FunctionCall, Query};
+use crate::ast::{BinaryOp, Expr, ExprKind, FulltextSearchMode, FunctionCall, Query};
 use crate::functions::is_boolean_syntax;
 
 /// Prints an expression of a table definition, so that its meaning does not depend on `sql_mode`. Returns `None` if

@@ -1,11 +1,11 @@
 //! Restrictions on stored programs, which MySQL enforces when a program is created.
 
-use node_sql_catalog::catalog::{TableDef, Trigger, TriggerEvent};
-use node_sql_catalog::plan::{self, Ddl, Transaction};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ColumnDef;
+use node_sql_types::schema::programs::{Trigger, TriggerEvent};
 use node_sql_types::sql_mode::SqlMode;
 
-use crate::ast::{SetAssignment, Statement};
+use crate::ast::{Command, DdlCommand, SetAssignment, Statement, Transaction};
 use crate::lexer::{Token, TokenKind, tokenize};
 
 /// The kind of stored program that a body belongs to.
@@ -61,7 +61,11 @@ pub(crate) fn check_unique_declaration<'n>(
 
 /// Checks a trigger's use of OLD and NEW: an INSERT trigger has no OLD row, a DELETE trigger has no NEW row,
 /// and only a BEFORE trigger may assign to NEW.
-pub fn check_trigger_row_references(trigger: &Trigger, sql_mode: SqlMode, table: &TableDef) -> SqlResult<()> {
+pub fn check_trigger_row_references(
+    trigger: &Trigger,
+    sql_mode: SqlMode,
+    columns: &[ColumnDef],
+) -> SqlResult<()> {
     let (missing, event) = match trigger.event {
         TriggerEvent::Insert => ("OLD", "INSERT"),
         TriggerEvent::Update => ("", ""),
@@ -89,7 +93,7 @@ pub fn check_trigger_row_references(trigger: &Trigger, sql_mode: SqlMode, table:
         }
         if let Some(TokenKind::Word(column) | TokenKind::Quoted(column)) =
             all.get(at + 2).map(|token| &token.tok)
-            && table.column(column).is_none()
+            && !columns.iter().any(|known| known.has_name(column))
         {
             return Err(SqlError::unknown_column(column, &row));
         }
@@ -110,9 +114,10 @@ pub(crate) fn check_allowed_in_program(
     statement: &Statement,
 ) -> SqlResult<()> {
     let routine = |function: bool| if function { "FUNCTION" } else { "PROCEDURE" };
-    if let Statement::Preplanned(ready) = statement
-        && let plan::Statement::Ddl(Ddl::DropRoutine { function, .. } | Ddl::AlterRoutine { function, .. }) =
-            **ready
+    if let Statement::Command(ready) = statement
+        && let Command::Ddl(
+            DdlCommand::DropRoutine { function, .. } | DdlCommand::AlterRoutine { function, .. },
+        ) = **ready
     {
         return Err(SqlError::sp_no_drop_sp(routine(function)));
     }
@@ -122,7 +127,7 @@ pub(crate) fn check_allowed_in_program(
         }
         Statement::CreateTrigger { .. } => Err(SqlError::sp_no_recursive_create("TRIGGER")),
         Statement::Event { event, .. } if event.body.is_some() => Err(SqlError::event_recursion_forbidden()),
-        Statement::Preplanned(ready) if matches!(**ready, plan::Statement::Unsupported(_)) => Ok(()),
+        Statement::Command(ready) if matches!(**ready, Command::Unsupported(_)) => Ok(()),
         _ if word == "LOAD" => Err(SqlError::sp_badstatement("LOAD DATA")),
         _ if matches!(word, "USE" | "LOCK" | "UNLOCK" | "CHECK") => Err(SqlError::sp_badstatement(word)),
         _ if kind == ProgramKind::Function => {
@@ -159,13 +164,13 @@ fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Stat
         | Statement::CreateView(_)
         | Statement::ChangeIndex(..)
         | Statement::AlterTable(..) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
-        Statement::Preplanned(ready) => match &**ready {
-            plan::Statement::Ddl(Ddl::DropTable { temporary: true, .. }) => Ok(()),
-            plan::Statement::Execute { .. } | plan::Statement::Deallocate(_) => not_allowed("Dynamic SQL"),
-            plan::Statement::Transaction(
+        Statement::Command(ready) => match &**ready {
+            Command::Ddl(DdlCommand::DropTable { temporary: true, .. }) => Ok(()),
+            Command::Execute { .. } | Command::Deallocate(_) => not_allowed("Dynamic SQL"),
+            Command::Transaction(
                 Transaction::Begin { .. } | Transaction::Commit { .. } | Transaction::Rollback { .. },
             )
-            | plan::Statement::Ddl(_) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
+            | Command::Ddl(_) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
             _ => Ok(()),
         },
         _ => Ok(()),

@@ -228,4 +228,30 @@ impl SqlError {
             if self.retry_reason().is_some() { ErrorTransactionEffect::default() } else { self.effect };
         Self { effect, ..self }
     }
+    /// Returns error 1030: the volume has no quorum, or storage has refused a request.
+    pub fn volume_unavailable(reason: &str) -> Self {
+        Self::new(
+            1030,
+            format!("Got error 168 - 'the volume is not available: {reason}' from storage engine"),
+        )
+    }
+    /// Returns error 3024 for a transaction that may or may not have committed.
+    pub fn commit_outcome_unknown(reason: &str) -> Self {
+        let text = "Query execution was interrupted: the outcome of the commit is unknown";
+        Self {
+            effect: ErrorTransactionEffect::OutcomeUnknown,
+            ..Self::new(3024, format!("{text}: {reason}"))
+        }
+    }
 }
+
+/// The severity of a condition in SHOW WARNINGS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WarningLevel {
+    Note,
+    Warning,
+    Error,
+}
+
+/// The warning code for a value that has no effect.
+pub const NO_EFFECT_WARNING: u16 = 1235;

@@ -35,3 +35,8 @@ pub fn upper_hex(bytes: &[u8]) -> String {
 pub fn lower_hex(bytes: &[u8]) -> String {
     upper_hex(bytes).to_ascii_lowercase()
 }
+
+/// Interprets up to 8 bytes as a big-endian number, as for a hexadecimal literal.
+pub fn u64_from_be_bytes(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0, |all, byte| (all << 8) | u64::from(*byte))
+}

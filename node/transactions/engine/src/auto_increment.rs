@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 #[derive(Debug, Default)]
 struct AutoIncrementCounter {

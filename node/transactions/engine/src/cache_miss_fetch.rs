@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use node_core::cache::{BlockFetchId, BlockInstallError, Cache, CacheGap};
 use node_core::wire::{BlockRequest, RowBlock};
 use node_locks::{Condvar, Mutex};
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::Volume;
 use super::{Engine, KILL_POLL};

@@ -8,7 +8,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-
 use std::time::{Duration, UNIX_EPOCH};
 
 use node_core::ids::{Key, StreamPosition, TxnId, VersionVector, WriterSlot};
@@ -16,9 +15,9 @@ use node_core::locks::messages::{ListedLock, ListedTxn, LockOutcome, LockTarget,
 use node_core::locks::{KeySpan, LockMode};
 use node_locks::Oneshot;
 use node_locks::runtime;
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::session::cluster_locks::{CONNECTION_ID_STEP, is_lock_key};
-use node_sql_catalog::storage::row_store::{OpenTransaction, RowLock, RowLockIntent, StoreError};
+use node_sql_types::isolation::IsolationLevel;
+use node_store_api::lock_rows::is_lock_key;
+use node_store_api::row_store::{CONNECTION_ID_STEP, OpenTransaction, RowLock, RowLockIntent, StoreError};
 
 use super::lock_server_client::{LockResponse, LockServerClient};
 use super::txn::EngineTxn;
@@ -84,7 +83,7 @@ impl EngineTxn {
         )
     }
 
-    /// Implements [`node_sql_catalog::storage::row_store::StoreTxn::request_locks`].
+    /// Implements [`node_store_api::row_store::StoreTxn::request_locks`].
     pub(super) fn lock_keys_in_cluster(
         &mut self,
         keys: &mut dyn Iterator<Item = (&Key, RowLockIntent)>,
@@ -207,7 +206,7 @@ impl EngineTxn {
 }
 
 impl Engine {
-    /// Implements [`node_sql_catalog::storage::row_store::RowStore::open_transactions_in_cluster`].
+    /// Implements [`node_store_api::row_store::RowStore::open_transactions_in_cluster`].
     pub(super) fn list_cluster_transactions(&self) -> Vec<OpenTransaction> {
         // Transaction IDs become unique in the cluster in the same way as connection IDs.
         let cluster_id = |id: u64, ordinal: u16| id * u64::from(CONNECTION_ID_STEP) + u64::from(ordinal);

@@ -7,7 +7,7 @@ use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
 use node_core::txn::ReadCheck;
 use node_core::{locked_keys, purge};
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::conflicts::base_heights;
 use super::txn::EngineTxn;

@@ -13,7 +13,7 @@ use node_core::purge::is_purge_floor_version;
 use node_core::txn::Write;
 use node_locks::Mutex;
 use node_locks::runtime;
-use node_sql_catalog::session::cluster_locks::is_lock_key;
+use node_store_api::lock_rows::is_lock_key;
 
 use super::{Engine, is_catalog_key};
 

@@ -6,9 +6,9 @@
 use node_core::ids::Key;
 use node_core::locks::LockMode;
 use node_core::locks::messages::LockTarget;
-use node_sql_catalog::binary_log::is_log_key;
-use node_sql_catalog::storage::encoding::{index_of_key, is_row_key};
-use node_sql_catalog::storage::row_store::{RowLock, StoreError};
+use node_store_api::keys::{index_of_key, is_row_key};
+use node_store_api::log_rows::is_log_key;
+use node_store_api::row_store::{RowLock, StoreError};
 
 use super::txn::EngineTxn;
 

@@ -8,7 +8,7 @@
 //! commit could show one row under two index entries, or two rows with one unique key. If the transaction
 //! has no snapshot, it gets one from just before that commit, and keeps it even under READ COMMITTED.
 
-use node_sql_catalog::storage::row_store::{ReadMode, StoreError};
+use node_store_api::row_store::{ReadMode, StoreError};
 
 use super::txn::EngineTxn;
 

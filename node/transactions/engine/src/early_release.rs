@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use node_core::ids::Key;
-use node_sql_catalog::binary_log::is_log_key;
-use node_sql_catalog::storage::row_store::{GapLockKind, StoreTxn};
+use node_store_api::log_rows::is_log_key;
+use node_store_api::row_store::{GapLockKind, StoreTxn};
 
 use super::is_catalog_key;
 use super::txn::EngineTxn;

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use node_core::cache::ReadView;
 use node_core::ids::{Height, Key, VersionVector};
 use node_core::txn::Txn;
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::reads::{ReadAhead, ScanRequest, next_key};
 use super::txn::EngineTxn;

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
-
 use std::time::{Duration, Instant};
 
 use node_core::cache::{CacheLookup, ReadView};
@@ -19,7 +18,7 @@ use node_core::wire::RowVersion;
 use node_locks::Mutex;
 use node_locks::runtime;
 use node_locks::runtime::Thread;
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::txn::EngineTxn;
 use super::{CommitError, Proposal};
@@ -94,7 +93,7 @@ impl Engine {
 }
 
 impl EngineTxn {
-    /// Implements [`node_sql_catalog::storage::row_store::StoreTxn::allow_commit_groups`].
+    /// Implements [`node_store_api::row_store::StoreTxn::allow_commit_groups`].
     pub(super) fn enable_grouping(&mut self) {
         // The read ranges of different members cannot be merged, and no snapshot contains an inherited value.
         // The lock server releases a lock only after the outcome, so a group would have a single member.

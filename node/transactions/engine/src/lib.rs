@@ -53,19 +53,20 @@ use node_core::txn::Txn;
 use node_core::wire::ChangeFeedItem;
 use node_locks::runtime;
 use node_locks::{Condvar, Mutex, RwLock, memory_budget};
-use node_sql_catalog::session::cluster_locks::LockRowWatches;
+use node_store_api::lock_watch::LockRowWatches;
 
 use self::auto_increment::AutoIncrementCounters;
 use self::cache_miss_fetch::InFlightFetches;
-pub use self::cluster_row_locks::STORAGE_OUTDATED_WARNING;
 use self::conflicts::ConflictLog;
-pub use self::conflicts::WriteConflict;
 use self::grouping::SharedCommitGroups;
 use self::lock_manager::{FENCED, LockManager, RESET};
 use self::row_estimates::RangeSampleCache;
 use self::snapshots::SnapshotRegistry;
 use self::undecided_commits::UndecidedCommits;
 use self::xa_transactions::PreparedTxns;
+
+pub use self::cluster_row_locks::STORAGE_OUTDATED_WARNING;
+pub use self::conflicts::WriteConflict;
 
 pub use self::lock_server_client::{LockRequestSender, LockServerClient};
 pub use self::lock_wait_stats::LockWaitStats;

@@ -15,8 +15,8 @@ use node_core::read_ranges;
 use node_core::txn::{KeyRange, ReadCheck, Txn};
 use node_locks::runtime;
 use node_locks::{Condvar, Mutex};
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::storage::row_store::{OpenTransaction, RowLock, TxnOptions};
+use node_sql_types::isolation::IsolationLevel;
+use node_store_api::row_store::{OpenTransaction, RowLock, TxnOptions};
 
 use super::KILL_POLL;
 use super::LockWaitStats;

@@ -18,7 +18,7 @@ use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_locks::runtime;
-use node_sql_catalog::storage::row_store::{Isolation, StoreError};
+use node_store_api::row_store::{Isolation, StoreError};
 
 use super::is_catalog_key;
 use super::lock_manager::{
@@ -175,7 +175,7 @@ impl EngineTxn {
         self.lock_and_read(key, LockMode::Insert, false, wait, None)
     }
 
-    /// Implements [`node_sql_catalog::storage::row_store::StoreTxn::lock_or_share`].
+    /// Implements [`node_store_api::row_store::StoreTxn::lock_or_share`].
     pub(super) fn lock_for_duplicate_check(
         &mut self,
         key: &Key,
@@ -499,7 +499,7 @@ mod tests {
     use node_core::ids::{Epoch, KeyVersion, Seq, WriterSlot};
     use node_core::txn::{Txn, Write};
     use node_core::wire::{BlockRequest, RowBlock};
-    use node_sql_catalog::storage::row_store::TxnOptions;
+    use node_store_api::row_store::TxnOptions;
 
     use super::*;
     use crate::{CommitError, Proposal, Volume};

@@ -9,8 +9,8 @@ use node_core::cache::ReadView;
 use node_core::ids::Key;
 use node_core::locks::messages::LockTarget;
 use node_core::locks::{LockMode, RecordGap};
-use node_sql_catalog::storage::encoding::{index_of_key, index_range};
-use node_sql_catalog::storage::row_store::{GapLockKind, StoreError};
+use node_store_api::keys::{index_of_key, index_range};
+use node_store_api::row_store::{GapLockKind, StoreError};
 
 use super::reads::{ReadAhead, ScanRequest, next_key};
 use super::txn::EngineTxn;
@@ -26,7 +26,7 @@ fn enclosing_index(key: &Key) -> Option<(Key, Key)> {
 }
 
 impl EngineTxn {
-    /// Implements [`node_sql_catalog::storage::row_store::StoreTxn::lock_unread`].
+    /// Implements [`node_store_api::row_store::StoreTxn::lock_unread`].
     pub(super) fn lock_unread_key(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
         self.ensure_active()?;
         let mode = if is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
@@ -46,7 +46,7 @@ impl EngineTxn {
         self.enforce_size_limits(0)
     }
 
-    /// Implements [`node_sql_catalog::storage::row_store::StoreTxn::lock_neighbor`].
+    /// Implements [`node_store_api::row_store::StoreTxn::lock_neighbor`].
     pub(super) fn lock_adjacent_record(
         &mut self,
         bound: &Key,
@@ -67,7 +67,7 @@ impl EngineTxn {
         Ok(record)
     }
 
-    /// Implements [`node_sql_catalog::storage::row_store::StoreTxn::lock_gap`].
+    /// Implements [`node_store_api::row_store::StoreTxn::lock_gap`].
     pub(super) fn lock_record_gap(&mut self, key: &Key, kind: GapLockKind) -> Result<(), StoreError> {
         // The gap locks of an autocommit statement would keep others out of its commit group.
         let is_needed =

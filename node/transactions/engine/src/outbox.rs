@@ -10,8 +10,8 @@ use node_core::locks::LockMode;
 use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
 use node_locks::runtime;
-use node_sql_catalog::binary_log::outbox::{self, JOURNAL_BYTES_MAX, Stamp};
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::outbox::{self, JOURNAL_BYTES_MAX, Stamp};
+use node_store_api::row_store::StoreError;
 
 use super::is_catalog_key;
 use super::txn::EngineTxn;

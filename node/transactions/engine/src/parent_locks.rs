@@ -15,7 +15,7 @@ use node_core::locked_keys::LockedKey;
 use node_core::locks::LockMode;
 use node_core::txn::BULK_BYTES_MIN;
 use node_locks::runtime;
-use node_sql_catalog::storage::row_store::{ReadMode, StoreError, StoreTxn};
+use node_store_api::row_store::{ReadMode, StoreError, StoreTxn};
 
 use super::txn::EngineTxn;
 use super::write_set::WriteSet;

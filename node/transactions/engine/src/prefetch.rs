@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use node_core::cache::CacheGap;
 use node_core::wire::BlockRequest;
-use node_sql_catalog::storage::row_store::{Key, StoreError};
+use node_store_api::row_store::{Key, StoreError};
 
 use crate::Engine;
 use crate::cache_miss_fetch::ReadContext;

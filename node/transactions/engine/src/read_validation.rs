@@ -10,8 +10,8 @@ use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
 use node_core::txn::ReadCheck;
 use node_locks::runtime;
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::storage::row_store::{Isolation, StoreError};
+use node_sql_types::isolation::IsolationLevel;
+use node_store_api::row_store::{Isolation, StoreError};
 
 use super::Engine;
 use super::txn::EngineTxn;

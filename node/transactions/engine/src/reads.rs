@@ -9,7 +9,7 @@ use node_core::ids::{Key, VersionVector};
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_locks::runtime;
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::Engine;
 use super::cache_miss_fetch::{FetchOutcome, ReadContext};

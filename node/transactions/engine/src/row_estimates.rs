@@ -9,7 +9,7 @@ use node_core::cache::ReadView;
 use node_core::ids::Key;
 use node_locks::Mutex;
 use node_locks::runtime;
-use node_sql_catalog::storage::row_store::KeyRange;
+use node_store_api::row_store::KeyRange;
 
 use super::Engine;
 

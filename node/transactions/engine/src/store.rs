@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use bytes::Bytes;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
-use node_sql_catalog::storage::row_store::{
+use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
 };
 

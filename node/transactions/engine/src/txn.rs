@@ -15,7 +15,7 @@ use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
 use node_core::wire::RowVersion;
-use node_sql_catalog::storage::row_store::{
+use node_store_api::row_store::{
     GapLockKind, Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowLockIntent, Savepoint,
     StoreError, StoreTxn, TxnOptions,
 };

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_locks::runtime;
 use node_locks::{Condvar, Mutex};
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use super::{Engine, KILL_POLL};
 

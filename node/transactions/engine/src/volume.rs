@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use node_core::ids::TxnId;
 use node_core::wire::{BlockRequest, RowBlock};
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 pub use node_core::coordinator::Proposal;
 pub use node_core::instance::CommitError;

@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use node_core::ids::Key;
-use node_sql_catalog::storage::encoding::is_row_key;
-use node_sql_catalog::storage::row_store::Savepoint;
+use node_store_api::keys::is_row_key;
+use node_store_api::row_store::Savepoint;
 
 /// The transaction's latest uncommitted value for each key. `None` is a deletion.
 #[derive(Clone, Debug, Default)]

@@ -21,8 +21,8 @@ use node_core::locks::{LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_locks::Mutex;
-use node_sql_catalog::binary_log::outbox::CHUNK_BYTES;
-use node_sql_catalog::storage::row_store::{
+use node_store_api::outbox::CHUNK_BYTES;
+use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, ReadMode, StoreError, StoreTxn, TxnOptions,
 };
 
@@ -86,7 +86,7 @@ fn events_prefix(name: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the key prefix of a transaction's change rows. The name's length fits in one byte (see
-/// `node_sql_catalog::session::xa`).
+/// `node_sql_parser::ast::Xid`).
 fn changes_prefix(name: &[u8]) -> Vec<u8> {
     [&CHANGES_PREFIX[..], &[name.len() as u8], name].concat()
 }

@@ -4,10 +4,11 @@
 //! *pending* row that lists the keys which the change is about to write. The last deletes the pending rows and stores
 //! the new definitions. In between, a rollback can discard those keys and make the tables writable again.
 
-use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, TableState};
-use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, write_table};
-use node_sql_catalog::storage::row_store::StoreTxn;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ForeignKey;
+use node_store_api::row_store::StoreTxn;
+use node_tables::catalog_rows::{KeysPendingDeletion, write_table};
+use node_tables::definition::{IndexDef, TableDef, TableState};
 
 use crate::definitions::check_not_changing;
 use crate::garbage_collection::queue_for_deletion;

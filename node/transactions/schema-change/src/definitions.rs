@@ -1,16 +1,16 @@
 //! Creating, dropping and truncating tables, and the check that orders writes with all schema changes.
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{FIRST_TABLE_ID, TableDef, TableState};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::session::table_locks::MetadataLockKey;
-use node_sql_catalog::storage::catalog_rows::{
+use node_coordination::table_locks::MetadataLockKey;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
+use node_store_api::row_store::{LockWait, ReadMode, StoreError, StoreTxn};
+use node_tables::catalog_rows::{
     KeysPendingDeletion, PendingDdl, decode, definition_key, encode, matches_table_version,
     next_table_id_key, pending_ddl_key, table_key, temporary_table_key, write_table,
 };
-use node_sql_catalog::storage::format_versions::UNFILLED_TABLES;
-use node_sql_catalog::storage::row_store::{LockWait, ReadMode, StoreError, StoreTxn};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_tables::definition::{FIRST_TABLE_ID, TableDef, TableState};
+use node_tables::format_versions::UNFILLED_TABLES;
 
 use crate::garbage_collection::queue_for_deletion;
 use crate::identity::owner_record;

@@ -6,15 +6,15 @@
 use bytes::Bytes;
 use node_core::dead_ranges::marker_key;
 use node_core::liveness::InstanceHealth;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{
-    KeysPendingDeletion, PendingDdl, all_tables_range, decode, encode, key_after, pending_deletion_key,
+use node_sql_types::error::SqlResult;
+use node_store_api::keys::{index_range, key_after, table_range};
+use node_store_api::row_store::{Key, KeyRange, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{
+    KeysPendingDeletion, PendingDdl, all_tables_range, decode, encode, pending_deletion_key,
     pending_deletions_range, scan_all, stored_table_id, table_key, temporary_tables_range,
 };
-use node_sql_catalog::storage::encoding::{index_range, table_range};
-use node_sql_catalog::storage::format_versions::DEAD_RANGES;
-use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
-use node_sql_types::error::SqlResult;
+use node_tables::definition::TableDef;
+use node_tables::format_versions::DEAD_RANGES;
 
 use crate::CatalogSession;
 use crate::definitions::remove_table;

@@ -6,26 +6,24 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_coordination::CoordinationState;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_locks::runtime;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::storage::catalog_rows::{
-    KeysPendingDeletion, PendingDdl, decode, encode, pending_ddl_key,
-};
-use node_sql_catalog::storage::row_store::{LockWait, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{KeysPendingDeletion, PendingDdl, decode, encode, pending_ddl_key};
+use node_tables::definition::TableDef;
 
 /// Tells the instance that a session is working on a change. Once it is dropped, any session of the instance may roll
 /// back what is left of the change.
 pub struct RunningChange {
     id: u64,
-    instance: Arc<InstanceState>,
+    instance: Arc<CoordinationState>,
 }
 
 impl RunningChange {
     /// Gives a new change its identity.
-    pub fn new(instance: &Arc<InstanceState>) -> Self {
+    pub fn new(instance: &Arc<CoordinationState>) -> Self {
         // The pending rows of earlier releases have the ID 0.
         Self { id: runtime::random_u64().max(1), instance: instance.clone() }
     }
@@ -82,7 +80,7 @@ pub struct ChangeClaim {
 
 impl ChangeClaim {
     /// Makes a transaction's commit depend on the change's pending rows. Fails with 1412 if one is already gone.
-    pub(crate) fn verify(&self, txn: &mut dyn StoreTxn, instance: &InstanceState) -> SqlResult<()> {
+    pub(crate) fn verify(&self, txn: &mut dyn StoreTxn, instance: &CoordinationState) -> SqlResult<()> {
         if ignores_identity() {
             return Ok(());
         }
@@ -96,11 +94,11 @@ fn ignores_identity() -> bool {
     is_injected(InjectedBug::ChangeKnownByInstance) || is_injected(InjectedBug::LiveChangeTakenForOrphan)
 }
 
-fn belongs_to_change(pending: &PendingDdl, id: u64, instance: &InstanceState) -> bool {
+fn belongs_to_change(pending: &PendingDdl, id: u64, instance: &CoordinationState) -> bool {
     pending.change_id == id || ignores_identity() && is_from_instance(pending, instance)
 }
 
-fn check_owner(row: Option<Bytes>, id: u64, instance: &InstanceState) -> SqlResult<()> {
+fn check_owner(row: Option<Bytes>, id: u64, instance: &CoordinationState) -> SqlResult<()> {
     match row {
         Some(row) if belongs_to_change(&decode(&row)?, id, instance) => Ok(()),
         _ => Err(SqlError::stale_definition()),
@@ -108,13 +106,13 @@ fn check_owner(row: Option<Bytes>, id: u64, instance: &InstanceState) -> SqlResu
 }
 
 /// Returns whether this instance wrote the row during its current term as a writer.
-pub(crate) fn is_from_instance(pending: &PendingDdl, instance: &InstanceState) -> bool {
+pub(crate) fn is_from_instance(pending: &PendingDdl, instance: &CoordinationState) -> bool {
     pending.owner == instance.host.server_id() && pending.writer_term == instance.host.writer_term()
 }
 
 /// Returns a record that names this instance as a table's owner, and lists the keys to discard if it fails.
 pub(crate) fn owner_record(
-    instance: &InstanceState,
+    instance: &CoordinationState,
     table: &TableDef,
     unfinished: &[KeysPendingDeletion],
 ) -> PendingDdl {

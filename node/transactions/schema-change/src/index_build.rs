@@ -1,11 +1,10 @@
 //! Builds the new indexes of a read-only table.
 
 use node_locks::memory_budget::MemoryReservation;
-use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::schema::indexes::duplicate_entry;
-use node_sql_catalog::storage::encoding::{IndexEntry, decode_row, index_entries};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::row_store::{Key, ReadMode, StoreTxn};
+use node_tables::definition::{IndexDef, TableDef, duplicate_entry};
+use node_tables::encoding::{IndexEntry, decode_row, index_entries};
 
 use crate::change::indexes_only_in;
 use crate::{CatalogSession, RowBatches};

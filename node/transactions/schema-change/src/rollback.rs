@@ -5,13 +5,13 @@
 use std::sync::Arc;
 
 use node_core::liveness::InstanceHealth;
-use node_sql_catalog::catalog::{TableDef, TableState};
-use node_sql_catalog::storage::catalog_rows::{
+use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{ReadMode, TxnOptions};
+use node_tables::catalog_rows::{
     CatalogRowOwner, PendingDdl, catalog_row_owner, decode, pending_ddl_key, pending_ddl_range, scan_all,
     write_table,
 };
-use node_sql_catalog::storage::row_store::{ReadMode, TxnOptions};
-use node_sql_types::error::SqlResult;
+use node_tables::definition::{TableDef, TableState};
 
 use crate::definitions::remove_table;
 use crate::garbage_collection::queue_for_deletion;

@@ -4,14 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::session::table_locks::{DefinitionWaitGuard, MetadataLockKey};
-use node_sql_catalog::storage::catalog_rows::key_after;
-use node_sql_catalog::storage::encoding::{ROW_INDEX, index_range};
-use node_sql_catalog::storage::row_store::{
-    Key, KeyRange, LockWait, ReadMode, RowStore, StoreTxn, TxnOptions,
-};
+use node_coordination::CoordinationState;
+use node_coordination::table_locks::{DefinitionWaitGuard, MetadataLockKey};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::{ROW_INDEX, index_range, key_after};
+use node_store_api::row_store::{Key, KeyRange, LockWait, ReadMode, RowStore, StoreTxn, TxnOptions};
 
 use crate::ChangeClaim;
 
@@ -54,7 +51,7 @@ pub struct CatalogSession<'a> {
     /// The volume, and the temporary tables that the session keeps in memory.
     pub store: &'a dyn RowStore,
     /// The instance that runs the session.
-    pub instance: &'a Arc<InstanceState>,
+    pub instance: &'a Arc<CoordinationState>,
     /// The session's other locks.
     pub locks: &'a dyn SessionLocks,
     /// The options of each transaction.

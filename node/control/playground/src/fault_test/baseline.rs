@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_sql_catalog::fault_injection::trace::TracedWrite;
-use node_sql_catalog::plan::TableName;
+use node_fault_rules::trace::TracedWrite;
+use node_sql_types::schema::TableName;
 
 use super::TestError;
 use super::data::{ColumnKind, ColumnSummary, Data, has_word};

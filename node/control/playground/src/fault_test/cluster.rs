@@ -12,8 +12,8 @@ use crds::manifest::AuroraClusterManifest;
 use crds::realism::RealismSpec;
 use mysql::Conn;
 use node_api::Role;
+use node_fault_rules::trace::TRACE_FILE_VARIABLE;
 use node_setup::init_sql::LoadedScript;
-use node_sql_catalog::fault_injection::trace::TRACE_FILE_VARIABLE;
 use tempfile::TempDir;
 
 use super::processes::Processes;

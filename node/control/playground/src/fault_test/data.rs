@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use mysql::Conn;
 use node_setup::sql::{SqlError, for_each_row, query, quote_name};
-use node_sql_catalog::plan::TableName;
+use node_sql_types::schema::TableName;
 
 const USER_DATABASES: &str =
     "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'borealis_operator')";

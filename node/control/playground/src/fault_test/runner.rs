@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use crds::cluster::ClusterMode;
 use crds::realism::max_failover_delay;
+use node_fault_rules::trace::TraceEvent;
 use node_setup::sql::{SqlError, execute};
-use node_sql_catalog::fault_injection::rules::FaultRule;
-use node_sql_catalog::fault_injection::trace::TraceEvent;
+use node_sql_types::faults::FaultRule;
 use tempfile::TempDir;
 
 use super::cluster::{Fixture, TemporaryCluster, temporary_dir};

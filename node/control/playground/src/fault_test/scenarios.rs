@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use crds::cluster::ClusterMode;
-use node_sql_catalog::fault_injection::rules::{FaultAction, FaultEvent, FaultRule, FaultTiming};
-use node_sql_catalog::fault_injection::trace::{TraceEvent, TraceRecord, TracedWrite};
-use node_sql_catalog::plan::TableName;
+use node_fault_rules::trace::{TraceEvent, TraceRecord, TracedWrite};
+use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, FaultTiming};
+use node_sql_types::schema::TableName;
 use serde::Serialize;
 
 use super::TestArgs;

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
-use node_sql_catalog::fault_injection::trace::{TraceEvent, TraceRecord, TracedWrite};
-use node_sql_catalog::plan::TableName;
+use node_fault_rules::trace::{TraceEvent, TraceRecord, TracedWrite};
+use node_sql_types::schema::TableName;
 
 const WRITES_NAMED_MAX: usize = 4;
 

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use node_sql_catalog::fault_injection::trace::{TraceEvent, TracedWrite};
+use node_fault_rules::trace::{TraceEvent, TracedWrite};
 
 use super::baseline::Baseline;
 use super::data::Data;

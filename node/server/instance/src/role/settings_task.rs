@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_sql::error::SqlResult;
+use node_sql_types::error::SqlResult;
 use tokio::task::JoinHandle;
 use tracing::warn;
 

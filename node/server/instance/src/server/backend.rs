@@ -7,12 +7,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_locks::Mutex;
 use node_mysql::{Account, Backend, ConnectionInfo, Handler, MysqlError};
-use node_sql::accounts::Credential;
-use node_sql::context::InstanceState;
-use node_sql::error::{SqlError, SqlResult};
-use node_sql::row_store::RowStore;
 use node_sql::session::{ResultSink, SessionManager, StatementCompletion};
-use node_sql::types::{ColumnMeta, Value};
+use node_sql_catalog::context::InstanceState;
+use node_sql_parser::credentials::Credential;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, Value};
+use node_store_api::row_store::RowStore;
 use tracing::info;
 
 use super::forward::{FORWARDING_USER, ForwardedSessionHandler};

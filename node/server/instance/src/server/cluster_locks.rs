@@ -3,12 +3,12 @@
 use std::io;
 use std::sync::Arc;
 
-use node_core::ids::Incarnation;
-use node_core::liveness::InstanceHealth;
-use node_sql::cluster_locks::{
+use node_coordination::cluster_locks::{
     ClusterLockAgent, ClusterLocks, FailureDetector, InstanceProcess, KillRequest,
 };
-use node_sql::row_store::RowStore;
+use node_core::ids::Incarnation;
+use node_core::liveness::InstanceHealth;
+use node_store_api::row_store::RowStore;
 
 use super::backend::SqlBackend;
 use super::sql_host::InstanceSqlHost;
@@ -32,11 +32,11 @@ pub(super) fn start(
     let (instance, sessions) = (&backend.instance, backend.sessions.clone());
     let process = InstanceProcess { ordinal, incarnation: host.incarnation.0 };
     let detector = Box::new(HeartbeatFailureDetector(host.clone()));
-    let locks = instance.cluster_locks.get_or_init(|| {
+    let locks = instance.coordination.cluster_locks.get_or_init(|| {
         Arc::new(ClusterLocks::new(store, host.clone(), detector, host.engine.lock_rows.clone(), process))
     });
     let execute_kill = move |request: &KillRequest| sessions.execute_forwarded_kill(request);
-    ClusterLockAgent::start(locks.clone(), instance.clone(), execute_kill, |error| {
+    ClusterLockAgent::start(locks.clone(), instance.coordination.clone(), execute_kill, |error| {
         tracing::warn!(%error, "cannot update the rows of cluster locks; retrying");
     })
 }

@@ -14,10 +14,10 @@ use node_mysql::{
     Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PeerConnection, PeerError,
     PeerShutdownHandle, PreparedMetadata, ResultWriter, SessionStatus, StatementOutcome, Value,
 };
-use node_sql::context::KillSignal;
-use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::{ForwardRequestError, WriteForwarder, WriteForwardingEndpoint};
 use node_sql::session::{ForwardedStatementHandler, SessionInterrupt, SessionManager};
+use node_sql_catalog::context::KillSignal;
+use node_sql_types::error::{SqlError, SqlResult};
 use node_storage::certificates::{Certificates, NodeRole};
 
 use super::backend::to_mysql_error;

@@ -9,14 +9,14 @@ use node_mysql::{
     Column, ConnectionInfo, EventWriter, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata,
     ResultWriter, SessionChange, SessionStatus, StatementOutcome,
 };
-use node_sql::charset::Charset;
-use node_sql::context::ProcessInfo;
 use node_sql::decode_statement;
-use node_sql::error::{SqlError, SqlResult};
 use node_sql::session::{
     ChangeTracker, EventSink, ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion,
 };
-use node_sql::types::{ColumnMeta, Value};
+use node_sql_catalog::context::ProcessInfo;
+use node_sql_types::charset::Charset;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, Value};
 
 use super::backend::{DiscardingResultSink, to_mysql_error};
 use super::values::{

@@ -4,18 +4,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use node_coordination::ClusterHost;
 use node_core::ids::{Incarnation, VersionVector, WriterSlot};
 use node_core::liveness::InstanceHealth;
 use node_core::wire::InstanceInfo;
 use node_engine::{Engine, KILL_POLL};
 use node_mysql::ConnectionRegistry;
-use node_sql::context::{KillSignal, ProcessInfo, ReplicaHostStatus, SessionHost};
-use node_sql::error::{SqlError, SqlResult};
-use node_sql::fault_injection::InjectedFault;
-use node_sql::format_versions;
 use node_sql::forward::{WriteForwarder, WriteForwardingEndpoint};
-use node_sql::row_store::StoreError;
-use node_sql::variables::GlobalVariables;
+use node_sql_catalog::context::{KillSignal, ProcessInfo, ReplicaHostStatus, SessionHost};
+use node_sql_catalog::variables::GlobalVariables;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::InjectedFault;
+use node_store_api::row_store::StoreError;
+use node_tables::format_versions;
 use tracing::warn;
 
 use super::forward::ForwardingConnections;
@@ -39,12 +40,9 @@ pub(super) struct InstanceSqlHost {
     pub(super) forwarding: Arc<ForwardingConnections>,
 }
 
-impl SessionHost for InstanceSqlHost {
+impl ClusterHost for InstanceSqlHost {
     fn server_id(&self) -> String {
         self.server_id.clone()
-    }
-    fn multi_master(&self) -> bool {
-        self.multi_master
     }
     fn writer_term(&self) -> u64 {
         // Use the epoch, because an instance that lost and regained the writer role counts as a new writer.
@@ -64,9 +62,6 @@ impl SessionHost for InstanceSqlHost {
             health => health,
         }
     }
-    fn wait_for_undecided_commits(&self, killed: &AtomicBool) -> SqlResult<()> {
-        Ok(self.engine.wait_for_undecided_commits(killed)?)
-    }
     fn all_instances_support_format(&self, version: u8) -> SqlResult<bool> {
         let (status, began) = (self.volume.status(), Instant::now());
         while began.elapsed() < READ_TIMEOUT {
@@ -80,7 +75,19 @@ impl SessionHost for InstanceSqlHost {
         }
         .into())
     }
+    fn kill(&self, id: u64, connection: bool) -> bool {
+        let (Some(registry), Ok(id)) = (self.registry.get(), u32::try_from(id)) else { return false };
+        if connection { registry.kill_connection(id) } else { registry.kill_query(id) }
+    }
+}
 
+impl SessionHost for InstanceSqlHost {
+    fn multi_master(&self) -> bool {
+        self.multi_master
+    }
+    fn wait_for_undecided_commits(&self, killed: &AtomicBool) -> SqlResult<()> {
+        Ok(self.engine.wait_for_undecided_commits(killed)?)
+    }
     fn processes(&self) -> Vec<ProcessInfo> {
         let all = self.registry.get().map(|registry| registry.processes()).unwrap_or_default();
         all.into_iter().map(to_process_info).collect()
@@ -110,10 +117,6 @@ impl SessionHost for InstanceSqlHost {
             }
         };
         status.instances.iter().map(row).collect()
-    }
-    fn kill(&self, id: u64, connection: bool) -> bool {
-        let (Some(registry), Ok(id)) = (self.registry.get(), u32::try_from(id)) else { return false };
-        if connection { registry.kill_connection(id) } else { registry.kill_query(id) }
     }
     fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
         match fault {

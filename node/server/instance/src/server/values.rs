@@ -1,10 +1,10 @@
 //! Converts values and column metadata between the MySQL protocol and the SQL layer.
 
 use node_mysql::{Column, Parameter};
-use node_sql::charset::Charset;
-use node_sql::parameters::ParameterType;
-use node_sql::types::{ColumnMeta, ColumnType, Value};
-use node_sql::variables::UNCONVERTED_RESULTS;
+use node_sql_catalog::parameters::ParameterType;
+use node_sql_catalog::variables::UNCONVERTED_RESULTS;
+use node_sql_types::charset::Charset;
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 /// The id of the collation `binary`.
 const BINARY_COLLATION: u16 = 63;
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn unconverted_results_keep_the_character_set_of_each_column() {
-        let collation = node_sql::collation::Collation::by_name("latin1_bin").expect("a collation");
+        let collation = node_sql_types::collation::Collation::by_name("latin1_bin").expect("a collation");
         let columns =
             [ColumnType::VarChar { length: 5, collation }, ColumnType::varchar(5), ColumnType::BIGINT]
                 .map(|ty| ColumnMeta::expression("c", ty));

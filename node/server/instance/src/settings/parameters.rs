@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_sql::variables::{GlobalVariables, InstanceInfo};
+use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
 
 use crate::server::{ParameterUpdate, check_parameter};
 

@@ -1,7 +1,7 @@
 //! Selects an instance's settings from its command line, its requests and the volume's record. It does no I/O.
 
 use node_api::{InstanceSettings, SettingsGeneration, SettingsUpdate};
-use node_sql::variables::switches_binary_log;
+use node_sql_catalog::variables::switches_binary_log;
 
 use super::parameters::{Parameters, replace_parameters};
 use super::record::{ClusterSettings, SettingsRecord, fingerprint};

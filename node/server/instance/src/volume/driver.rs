@@ -20,10 +20,10 @@ use node_core::instance::{
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{CachedEncoding, ChangeFeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
 use node_engine::{COMMIT_TIMEOUT, Engine};
-use node_sql::catalog_rows::{decode, fault_rules_key, replica_fault_key};
-use node_sql::fault_injection::rules::FaultRuleSet;
-use node_sql::format_versions;
+use node_fault_rules::rules::FaultRuleSet;
 use node_storage::transport::Sender;
+use node_tables::catalog_rows::{decode, fault_rules_key, replica_fault_key};
+use node_tables::format_versions;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};

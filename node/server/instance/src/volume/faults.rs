@@ -14,8 +14,10 @@ use node_core::ids::{Height, StorageId, VersionVector};
 use node_core::instance::SessionRequest;
 use node_core::wire::{BlockRequest, RowBlock};
 use node_locks::Mutex;
-use node_sql::catalog_rows::{key_after, replica_fault_key};
-use node_sql::fault_injection::{DiskFault, ReplicaFault};
+use node_sql_catalog::replica_fault::decode_replica_fault;
+use node_sql_types::faults::{DiskFault, ReplicaFault};
+use node_store_api::keys::key_after;
+use node_tables::catalog_rows::replica_fault_key;
 use tracing::warn;
 
 use super::SessionChannels;
@@ -100,7 +102,7 @@ impl ReplicaFaults {
             return;
         }
         self.version = version;
-        let fault = value.and_then(ReplicaFault::from_row);
+        let fault = value.and_then(decode_replica_fault);
         if fault.as_ref().and_then(|fault| fault.replica.as_ref()).is_none_or(|target| target == name) {
             warn!(?fault, "ALTER SYSTEM has changed the simulated failure of this replica");
             (self.active, self.poll) = (fault.map(ActiveFault::new), None);

@@ -1,8 +1,11 @@
 //! MySQL's system accounts and Aurora's roles. They exist without a catalog row, so every volume has them. An
 //! account with the same name in the catalog takes precedence.
 
-use crate::accounts::sha_crypt::SaltedHash;
-use crate::accounts::{Account, AccountName, Credential, Grant, GrantLevel, Privileges};
+use node_sql_parser::credentials::Credential;
+use node_sql_parser::credentials::sha_crypt::SaltedHash;
+use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
+
+use crate::accounts::Account;
 
 const SUPERUSER_ROLE: &str = "rds_superuser_role";
 

@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 
+use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_types::like::like_matches;
+use node_sql_types::schema::programs::Routine;
+use node_tables::definition::TableDef;
 
-use crate::accounts::{Account, AccountName, Grant, GrantLevel, Privileges};
-use crate::catalog::{Routine, TableDef};
+use crate::accounts::Account;
 
 type QualifiedName = (String, String);
 

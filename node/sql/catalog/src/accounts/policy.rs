@@ -4,10 +4,9 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use node_locks::Mutex;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
 use serde::{Deserialize, Serialize};
-
-use crate::accounts::AccountName;
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);

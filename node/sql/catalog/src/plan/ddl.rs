@@ -1,14 +1,12 @@
 //! Plans of schema changes.
 
+use node_sql_parser::ast::{AccountChange, AlterAction, EventSpec, InsertKind};
 use node_sql_types::collation::Collation;
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::{Routine, RoutineCharacteristics, Trigger};
+use node_tables::definition::TableDef;
 
-use super::{AccountChange, InsertKind, Query, TableName};
-use crate::catalog::{
-    CheckConstraint, ColumnDef, ColumnDefault, CreationCharsets, ForeignKey, Routine, RoutineCharacteristics,
-    TableDef, Trigger,
-};
-use crate::schema::event_schedule::{EventStatus, Schedule};
-use crate::schema::partitions::{Partition, Partitioning};
+use super::Query;
 
 /// The SELECT part of CREATE TABLE … SELECT.
 #[derive(Clone, Debug)]
@@ -114,26 +112,9 @@ pub enum Ddl {
     Alter {
         table: TableName,
         actions: Vec<AlterAction>,
-        /// The [`crate::storage::catalog_rows::table_version_stamp`] of the definition for which the actions are valid.
+        /// The [`node_tables::catalog_rows::table_version_stamp`] of the definition for which the actions are valid.
         planned_stamp: u64,
     },
-}
-
-/// The clauses of CREATE EVENT or ALTER EVENT. `None` means unspecified.
-#[derive(Clone, Debug, Default)]
-pub struct EventSpec {
-    pub name: TableName,
-    pub definer: String,
-    pub sql_mode: String,
-    pub creation_context: CreationCharsets,
-    /// The session time zone, set once the schedule has been evaluated.
-    pub zone: String,
-    pub schedule: Option<Schedule>,
-    pub preserve: Option<bool>,
-    pub rename: Option<TableName>,
-    pub status: Option<EventStatus>,
-    pub comment: Option<String>,
-    pub body: Option<String>,
 }
 
 /// A planned CREATE EVENT or ALTER EVENT.
@@ -152,134 +133,4 @@ pub struct EventChange {
 pub enum ScheduleSpec {
     At(Query),
     Every { amount: Query, unit: String, starts: Option<Query>, ends: Option<Query> },
-}
-
-/// An index specification that refers to columns by name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct IndexSpec {
-    /// `None` means that a name is generated. The primary key is named `PRIMARY`.
-    pub name: Option<String>,
-    /// Names of columns, with prefix lengths.
-    pub columns: Vec<(String, Option<u32>)>,
-    /// Which columns were declared DESC; see [`crate::catalog::IndexDef::descending`].
-    pub descending: Vec<bool>,
-    pub unique: bool,
-    pub primary: bool,
-    pub fulltext: bool,
-    pub spatial: bool,
-    pub ngram: bool,
-    pub invisible: bool,
-    /// Whether the index is created implicitly for a foreign key; see
-    /// [`crate::catalog::IndexDef::generated`].
-    pub generated: bool,
-    /// Whether the index was declared USING BTREE; see [`crate::catalog::IndexDef::btree`].
-    pub btree: bool,
-    pub comment: String,
-}
-
-/// The position of an added or modified column.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ColumnPosition {
-    /// No position was given: ADD COLUMN appends the column, and MODIFY leaves it where it is.
-    Default,
-    First,
-    After(String),
-}
-
-/// A partitioning operation of ALTER TABLE.
-#[derive(Clone, Debug)]
-pub enum PartitionChange {
-    Repartition(Box<Partitioning>),
-    /// REMOVE PARTITIONING.
-    Remove,
-    Add(Vec<Partition>),
-    /// `ADD PARTITION PARTITIONS n`.
-    AddCount(usize),
-    Drop(Vec<String>),
-    /// TRUNCATE PARTITION with these partition names. An empty list means ALL.
-    Truncate(Vec<String>),
-    Reorganize(Vec<String>, Vec<Partition>),
-    Coalesce(usize),
-    /// Rebuilds partitions. This has no effect, because partitioning does not affect how rows are stored.
-    Rebuild,
-}
-
-/// One clause of ALTER TABLE.
-#[derive(Clone, Debug)]
-pub enum AlterAction {
-    AddColumn(ColumnDef, ColumnPosition),
-    DropColumn {
-        name: String,
-    },
-    /// MODIFY and CHANGE COLUMN.
-    ModifyColumn {
-        old_name: String,
-        column: ColumnDef,
-        position: ColumnPosition,
-    },
-    RenameColumn {
-        old_name: String,
-        new_name: String,
-    },
-    /// ALTER COLUMN SET DEFAULT, or DROP DEFAULT if `default` is `None`.
-    SetDefault {
-        column: String,
-        default: Option<ColumnDefault>,
-    },
-    /// ALTER COLUMN … SET VISIBLE or INVISIBLE.
-    SetColumnVisibility {
-        column: String,
-        invisible: bool,
-    },
-    /// ADD INDEX / UNIQUE / PRIMARY KEY, CREATE INDEX.
-    AddIndex(IndexSpec),
-    /// DROP INDEX / KEY / PRIMARY KEY (by the name `PRIMARY`).
-    DropIndex {
-        name: String,
-        if_exists: bool,
-    },
-    RenameIndex {
-        old_name: String,
-        new_name: String,
-    },
-    /// ALTER INDEX … VISIBLE or INVISIBLE.
-    SetIndexVisibility {
-        name: String,
-        invisible: bool,
-    },
-    /// RENAME TO.
-    RenameTable(TableName),
-    /// `AUTO_INCREMENT = n`.
-    AutoIncrement(u64),
-    /// `COMMENT = '…'`.
-    Comment(String),
-    /// Sets table options that are only displayed, such as `ROW_FORMAT` ([`TableDef::options`]). An empty
-    /// value removes the option.
-    Options(Vec<(String, String)>),
-    /// Sets the default collation for columns added later.
-    Collation(Collation),
-    AddForeignKey(ForeignKey),
-    DropForeignKey(String),
-    /// ADD CHECK. An unnamed constraint gets a generated name.
-    AddCheck(CheckConstraint),
-    /// DROP CHECK, or DROP CONSTRAINT for a constraint of any type.
-    DropConstraint {
-        name: String,
-        check: bool,
-    },
-    /// ALTER CHECK … [NOT] ENFORCED.
-    EnforceCheck {
-        name: String,
-        enforced: bool,
-    },
-    /// PARTITION BY, ADD PARTITION and other partitioning clauses.
-    Partitions(PartitionChange),
-    /// The uppercase value of `ALGORITHM =`.
-    Algorithm(&'static str),
-    /// The uppercase value of `LOCK =`.
-    LockOption(&'static str),
-    /// `FORCE`: rebuilds the table.
-    Force,
-    /// A clause that has no effect here, such as `ENABLE KEYS`.
-    NoOp,
 }

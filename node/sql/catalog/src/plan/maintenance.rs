@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{Query, TableName};
-use crate::catalog::TableDef;
+use node_sql_types::schema::TableName;
+use node_tables::definition::TableDef;
+
+use super::Query;
 
 /// CHECKSUM TABLE. Lists each table's display name with its definition, or with `None` if the table does not
 /// exist.

@@ -4,9 +4,8 @@
 //! for the others. A scan may ignore it, because the query keeps all of its own conditions.
 
 use node_sql_types::types::Value;
+use node_tables::encoding::{push_values, read_values};
 use serde::{Deserialize, Serialize};
-
-use crate::storage::encoding::{push_values, read_values};
 
 /// Says that a query needs one row of each group, or the rows with the smallest and largest value of a column. The
 /// hint is a JSON literal, so that the planner can read it.

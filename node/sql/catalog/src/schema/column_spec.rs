@@ -1,9 +1,8 @@
 //! Parses the one-line column definitions of system tables. The format is `name type!=default~collation as
 //! result_type`, where `!` means NOT NULL. The parts after `type` are optional.
 
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::ColumnType;
-
-use crate::catalog::{ColumnDef, ColumnDefault};
 
 pub struct ColumnSpec<'t> {
     name: &'t str,

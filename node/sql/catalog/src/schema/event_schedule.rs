@@ -1,33 +1,13 @@
 //! Definitions of scheduled events (CREATE EVENT), and the computation of their run times.
 
 use node_sql_types::interval::{Interval, add_intervals, parse_interval};
+use node_sql_types::schema::programs::{CreationCharsets, EventStatus, Schedule};
 use node_sql_types::temporal::DateTime;
 use node_sql_types::time_zone::SqlTimeZone;
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::CreationCharsets;
-
 /// A run of a recurring event is skipped if it is overdue by more than this many seconds.
 const MAX_LATENESS_SECS: i64 = 60;
-
-/// An event's schedule. Times are in Unix seconds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Schedule {
-    /// AT: runs once.
-    Once(i64),
-    /// EVERY `amount` `unit`, both as written in the statement.
-    Every { amount: String, unit: String, starts: i64, ends: Option<i64> },
-}
-
-/// An event's ENABLE, DISABLE or DISABLE ON SLAVE status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum EventStatus {
-    Enabled,
-    Disabled,
-    /// DISABLE ON SLAVE, which is meant for binlog replicas. Borealis has none.
-    #[serde(rename = "Elsewhere")]
-    DisabledOnReplica,
-}
 
 /// A scheduled event, as defined by CREATE EVENT.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

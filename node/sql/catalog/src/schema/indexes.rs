@@ -1,19 +1,13 @@
 //! Validates index specifications, names indexes and adds them to table definitions.
 
+use node_sql_parser::ast::IndexSpec;
+use node_sql_parser::identifiers::check_identifier_length;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnType, LobKind, Value};
-
-use crate::catalog::{ColumnDef, IndexDef, TableDef, check_identifier_length};
-use crate::plan::IndexSpec;
-use crate::schema::fulltext::TokenizerOptions;
-
-/// Returns error 1062 for a row whose key is already in a unique index.
-pub fn duplicate_entry(table: &TableDef, index: &IndexDef, row: &[Value]) -> SqlError {
-    let parts: Vec<String> =
-        index.columns.iter().map(|&c| row[c].display().unwrap_or_else(|| "NULL".to_owned())).collect();
-    SqlError::duplicate_entry(parts.join("-"), format!("{}.{}", table.name, index.name))
-}
+use node_sql_types::schema::ColumnDef;
+use node_sql_types::types::{ColumnType, LobKind};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::fulltext::TokenizerOptions;
 
 pub fn duplicate_key_name_error(name: &str) -> SqlError {
     SqlError::new(1061, format!("Duplicate key name '{name}'"))

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use node_locks::Mutex;
+use node_store_api::keys::{KEY_PREFIX_LEN, ROW_INDEX, index_range, prefix_range};
+use node_store_api::row_store::RowStore;
+use node_tables::catalog_rows::table_version_stamp;
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::key_parts::key_column_end_offset;
 
 use super::stored_statistics::StoredStatistics;
-use crate::catalog::{IndexDef, TableDef};
-use crate::storage::catalog_rows::table_version_stamp;
-use crate::storage::encoding::{KEY_PREFIX_LEN, ROW_INDEX, index_range, prefix_range};
-use crate::storage::key_parts::key_column_end_offset;
-use crate::storage::row_store::RowStore;
 
 /// Statistics are refreshed after this time, or when the table's size changes by a factor of two.
 const MAX_AGE: Duration = Duration::from_secs(10);
@@ -171,8 +171,8 @@ mod tests {
     use node_sql_types::types::ColumnType;
 
     use super::*;
-    use crate::storage::encoding::push_key;
     use node_sql_types::types::Value;
+    use node_tables::encoding::push_key;
 
     #[test]
     fn column_end_finds_key_column_boundaries() {

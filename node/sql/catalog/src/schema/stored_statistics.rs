@@ -7,13 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::{KEY_PREFIX_LEN, ROW_INDEX, index_range, key_after};
+use node_store_api::row_store::{Key, ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::key_parts::key_column_end_offset;
 use serde::{Deserialize, Serialize};
-
-use crate::catalog::{IndexDef, TableDef};
-use crate::storage::catalog_rows::key_after;
-use crate::storage::encoding::{KEY_PREFIX_LEN, ROW_INDEX, index_range};
-use crate::storage::key_parts::key_column_end_offset;
-use crate::storage::row_store::{Key, ReadMode, RowStore, StoreTxn, TxnOptions};
 
 /// A smaller table has no stored statistics, because counting its rows is cheap.
 pub const MIN_STORED_ROWS: u64 = 1000;

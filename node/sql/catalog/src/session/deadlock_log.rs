@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use node_locks::Mutex;
+use node_store_api::row_store::{DeadlockRecorder, Key, OpenTransaction, RowLock};
 
 use crate::context::{ProcessInfo, SessionHost};
-use crate::storage::row_store::{Key, OpenTransaction, RowLock};
 
 /// A deadlock whose victim ran on this instance.
 #[derive(Clone, Debug)]
@@ -43,9 +43,10 @@ impl DeadlockLog {
     pub fn latest(&self) -> Option<DeadlockReport> {
         self.latest.lock().clone()
     }
+}
 
-    /// Records a deadlock. `open` is listed while the victim still holds its locks, and `refused` is its request.
-    pub fn record(&self, mut open: Vec<OpenTransaction>, victim_connection: u64, refused: RowLock) {
+impl DeadlockRecorder for DeadlockLog {
+    fn record(&self, mut open: Vec<OpenTransaction>, victim_connection: u64, refused: RowLock) {
         let Some(victim) = open.iter().position(|txn| txn.connection == victim_connection) else { return };
         open[victim].locks.push(refused);
         let requests = open.iter().flat_map(|txn| &txn.locks).filter(|lock| !lock.granted);

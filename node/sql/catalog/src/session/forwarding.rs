@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::lower_hex;
+use node_store_api::row_store::{ReadMode, RowStore, TxnOptions};
+use node_tables::catalog_rows::{decode, forwarding_endpoint_key, stamp};
 use serde::{Deserialize, Serialize};
 
 use crate::context::KillSignal;
-use crate::storage::catalog_rows::{decode, forwarding_endpoint_key, stamp};
-use crate::storage::row_store::{ReadMode, RowStore, TxnOptions};
 
 /// The address and secret with which replicas forward writes to the writer. Stored in a catalog row that
 /// clients cannot read.
@@ -17,7 +17,7 @@ pub struct WriteForwardingEndpoint {
     pub address: String,
     /// The shared secret that authenticates replicas.
     pub secret: String,
-    /// Identifies the writer's period in the writer role ([`crate::context::SessionHost::writer_term`]). It is
+    /// Identifies the writer's period in the writer role ([`node_coordination::ClusterHost::writer_term`]). It is
     /// stored as the catalog row's version stamp, and is 0 if an earlier release wrote the row.
     #[serde(skip)]
     pub writer_term: u64,

@@ -2,46 +2,11 @@
 
 use std::collections::HashMap;
 
+use node_coordination::lock_listing::{ListedLock, LockedObject};
+use node_coordination::table_locks::MetadataLockKey;
 use node_sql_types::error::SqlResult;
 
-use super::table_locks::{MetadataLockKey, MetadataLockMode};
 use crate::context::SessionContext;
-
-/// What a listed lock protects.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockedObject {
-    /// All writes, as FLUSH TABLES WITH READ LOCK does.
-    Global,
-    /// A table, by its database and its name.
-    Table(String, String),
-    /// A name of GET_LOCK.
-    Named(String),
-}
-
-/// A lock that a session holds or waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedLock {
-    pub object: LockedObject,
-    pub mode: MetadataLockMode,
-    pub connection: u64,
-    pub granted: bool,
-}
-
-impl ListedLock {
-    /// Returns MySQL's name for the lock's mode.
-    pub fn lock_type(&self) -> &'static str {
-        match (&self.object, self.mode) {
-            (LockedObject::Global, MetadataLockMode::ReadOnly) => "SHARED",
-            (LockedObject::Global, _) => "INTENTION_EXCLUSIVE",
-            (_, MetadataLockMode::Read) => "SHARED_READ",
-            (_, MetadataLockMode::Write) => "SHARED_WRITE",
-            (_, MetadataLockMode::Alter) => "SHARED_UPGRADABLE",
-            (_, MetadataLockMode::ReadOnly) => "SHARED_READ_ONLY",
-            (_, MetadataLockMode::NoReadWrite) => "SHARED_NO_READ_WRITE",
-            (_, MetadataLockMode::Exclusive) => "EXCLUSIVE",
-        }
-    }
-}
 
 impl SessionContext {
     /// Lists the locks of this instance's sessions. In multi-master mode, the list also has the named locks and
@@ -54,14 +19,14 @@ impl SessionContext {
         tables: impl Iterator<Item = (&'t str, &'t str)>,
     ) -> SqlResult<Vec<ListedLock>> {
         let killed = self.session.lock().kill.flag();
-        let mut locks = match self.instance.cluster_locks.get() {
+        let mut locks = match self.instance.coordination.cluster_locks.get() {
             Some(cluster) => cluster.list_requests(&killed)?,
             None => self.instance.named_locks.list(),
         };
         let cluster_wide = locks.len();
         let names: HashMap<_, _> =
             tables.map(|name| (MetadataLockKey::table(name.0, name.1), name)).collect();
-        for (key, mode, connection, granted) in self.instance.table_locks.list() {
+        for (key, mode, connection, granted) in self.instance.coordination.table_locks.list() {
             let object = match names.get(&key) {
                 Some((database, table)) => LockedObject::Table((*database).to_owned(), (*table).to_owned()),
                 None if key == MetadataLockKey::GLOBAL_WRITE => LockedObject::Global,

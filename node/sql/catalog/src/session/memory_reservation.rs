@@ -3,9 +3,9 @@
 use node_locks::memory_budget;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
+use node_tables::encoding::Cell;
 
 use crate::context::SessionState;
-use crate::storage::encoding::Cell;
 
 fn out_of_memory_error(bytes: usize) -> SqlError {
     let text = format!(
@@ -20,17 +20,15 @@ pub fn reserve_memory(bytes: usize) -> SqlResult<()> {
     if memory_budget::reserve_for_value(bytes) { Ok(()) } else { Err(out_of_memory_error(bytes)) }
 }
 
-impl Cell<'_> {
-    /// Reserves memory for a value that is about to be passed to SQLite.
-    pub fn reserve_memory(self) -> SqlResult<Self> {
-        match self {
-            Cell::Text(bytes) | Cell::Bytes(bytes) if bytes.len() >= memory_budget::LARGE_VALUE_BYTES => {
-                reserve_memory(bytes.len())?
-            }
-            _ => {}
+/// Reserves memory for a value that is about to be passed to SQLite.
+pub fn reserve_cell_memory(cell: Cell<'_>) -> SqlResult<Cell<'_>> {
+    match cell {
+        Cell::Text(bytes) | Cell::Bytes(bytes) if bytes.len() >= memory_budget::LARGE_VALUE_BYTES => {
+            reserve_memory(bytes.len())?
         }
-        Ok(self)
+        _ => {}
     }
+    Ok(cell)
 }
 
 fn heap_bytes(value: &Value) -> usize {

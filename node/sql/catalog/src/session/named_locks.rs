@@ -1,18 +1,18 @@
 //! User-level locks (GET_LOCK and related functions).
 //!
 //! In single-master mode, the sessions of one instance share the locks. In multi-master mode, the locks hold
-//! across instances ([`super::cluster_locks`]).
+//! across instances ([`node_coordination::cluster_locks`]).
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node_coordination::cluster_locks::{SessionClusterLocks, named_lock_deadlock};
+use node_coordination::lock_listing::{ListedLock, LockedObject};
+use node_coordination::table_locks::MetadataLockMode;
 use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::cluster_locks::SessionClusterLocks;
-use super::lock_listing::{ListedLock, LockedObject};
-use super::table_locks::MetadataLockMode;
 use crate::context::{KillSignal, SessionContext};
 
 /// How often a waiting session checks whether its statement was killed.
@@ -59,11 +59,6 @@ fn normalize_lock_name(name: &str) -> SqlResult<String> {
     Ok(name.to_lowercase())
 }
 
-pub(super) fn named_lock_deadlock() -> SqlError {
-    let text = "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition.";
-    SqlError::new(3058, text)
-}
-
 impl SessionContext {
     fn named_lock_owner(&self) -> (u64, Arc<KillSignal>, Arc<SessionClusterLocks>) {
         let session = self.session.lock();
@@ -72,7 +67,7 @@ impl SessionContext {
     /// Implements GET_LOCK. Returns false on timeout; a `wait` of `None` never times out.
     pub fn acquire_named_lock(&self, name: &str, wait: Option<Duration>) -> SqlResult<bool> {
         let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
-        match self.instance.cluster_locks.get() {
+        match self.instance.coordination.cluster_locks.get() {
             Some(cluster) => cluster.acquire_named(&name, (&own, connection), wait, &kill.flag()),
             None => {
                 let locks = &self.instance.named_locks;
@@ -88,7 +83,7 @@ impl SessionContext {
     /// Implements RELEASE_LOCK. Returns `None` if the lock is free, and false if another session holds it.
     pub fn release_named_lock(&self, name: &str) -> SqlResult<Option<bool>> {
         let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
-        match self.instance.cluster_locks.get() {
+        match self.instance.coordination.cluster_locks.get() {
             Some(cluster) => cluster.release_named(&name, &own, &kill.flag()),
             None => Ok(self.instance.named_locks.release(&name, connection)),
         }
@@ -101,7 +96,7 @@ impl SessionContext {
     /// Implements IS_USED_LOCK. Returns the ID of the connection that holds the lock.
     pub fn named_lock_holder(&self, name: &str) -> SqlResult<Option<u64>> {
         let (name, (_, kill, _)) = (normalize_lock_name(name)?, self.named_lock_owner());
-        match self.instance.cluster_locks.get() {
+        match self.instance.coordination.cluster_locks.get() {
             Some(cluster) => cluster.named_holder(&name, &kill.flag()),
             None => Ok(self.instance.named_locks.holder(&name)),
         }

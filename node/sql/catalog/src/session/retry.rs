@@ -6,11 +6,11 @@
 
 use std::time::{Duration, Instant};
 
+use node_coordination::LockingSession;
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
 
 use crate::context::{SessionContext, SessionState};
-use crate::session::table_locks::LockWaitLimits;
 use crate::session::user_variable_type::{UserVariable, UserVariableType};
 
 /// Limit on retries of a statement after a table definition has changed.
@@ -31,7 +31,7 @@ impl RetryBudget {
     pub fn allow_retry(&mut self, reason: RetryReason, context: &SessionContext) -> bool {
         let version = context.instance.store.get().map(|store| store.catalog_version());
         let has_changed = std::mem::replace(&mut self.catalog_version, version) != version;
-        let deadline = *self.deadline.get_or_insert_with(|| LockWaitLimits::for_session(context).deadline);
+        let deadline = *self.deadline.get_or_insert_with(|| context.wait_limits().deadline);
         // Waiting for one schema change after another is a lock wait, which only `lock_wait_timeout` ends.
         if matches!(reason, RetryReason::TableInDdl(_)) && has_changed && Instant::now() < deadline {
             self.attempts = 0;

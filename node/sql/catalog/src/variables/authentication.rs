@@ -1,7 +1,8 @@
 //! The variables that choose the authentication plugin of new accounts.
 
+use node_sql_parser::credentials::{CACHING_SHA2_PLUGIN, NATIVE_PLUGIN};
+
 use super::GlobalVariables;
-use crate::accounts::{CACHING_SHA2_PLUGIN, NATIVE_PLUGIN};
 
 /// A value of `authentication_policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! The parameters that turn the binary log on, and the variables that show its state.
 
 use node_binlog::SourceId;
+use node_binlog_store::{LogSettings, LogStatus};
 use node_sql_types::types::Value;
 
 use super::GlobalVariables;
-use crate::binary_log::{LogSettings, LogStatus};
 
 /// The cap is enforced by purging whole files, so it must hold several.
 const FILES_PER_CAP: u64 = 4;

@@ -12,9 +12,6 @@ use super::definitions::{
     validate_value,
 };
 
-/// The warning code for a value that has no effect.
-pub const NO_EFFECT_WARNING: u16 = 1235;
-
 const UNSUPPORTED_MODES: SqlMode = SqlMode::PAD_CHAR_TO_FULL_LENGTH.union(SqlMode::TIME_TRUNCATE_FRACTIONAL);
 
 /// Variables that configure failovers and replicas, which a multi-master cluster does not have.

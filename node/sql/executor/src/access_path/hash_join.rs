@@ -4,8 +4,8 @@
 //! hash table on these columns and probes it; see [`crate::cursor`]. Until then only the index is used and
 //! SQLite filters the rows, so a scan that runs once has no extra cost.
 
-use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::schema::statistics::TableStatistics;
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{AccessPlan, Constraint, ConstraintOp};
 

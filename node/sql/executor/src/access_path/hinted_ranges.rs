@@ -1,11 +1,11 @@
 //! Computes the ranges of an index that can hold the rows which satisfy a [`RangeHint`].
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::scan_hints::{RangeCondition, RangeHint};
-use node_sql_catalog::storage::encoding::prefix_range;
-use node_sql_catalog::storage::row_store::KeyRange;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::keys::prefix_range;
+use node_store_api::row_store::KeyRange;
+use node_tables::definition::TableDef;
 
 use super::{AccessPath, KeyOrRange, ScanConstraintValue, keys_and_ranges_to_read, usable_indexes};
 

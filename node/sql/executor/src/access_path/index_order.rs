@@ -3,7 +3,7 @@
 //! All key parts are stored in ascending order. A scan gives an index with mixed directions its declared order by
 //! reading one group of entries at a time.
 
-use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{Constraint, OrderTerm};
 

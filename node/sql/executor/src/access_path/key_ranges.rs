@@ -1,16 +1,15 @@
 //! Computes the keys and key ranges that an access path reads for the values of one execution.
 
-use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
-use node_sql_catalog::schema::multi_valued::search_keys;
-use node_sql_catalog::storage::encoding::{
-    ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor, push_key,
-};
-use node_sql_catalog::storage::row_store::{Key, KeyRange};
 use node_sql_types::numeric_order::decimal_parts;
 use node_sql_types::temporal::parse_datetime;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_store_api::keys::{ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor};
+use node_store_api::row_store::{Key, KeyRange};
+use node_tables::column_conversion::{integer_value, rounded_integer};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::encoding::push_key;
+use node_tables::multi_valued::search_keys;
 
 use super::keyset::KeysetBounds;
 use super::prefix_keys::possible_keys;

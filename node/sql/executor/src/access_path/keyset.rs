@@ -1,11 +1,11 @@
 //! Finds where a keyset page, such as `a > 1 OR a = 1 AND b > 2`, begins and ends in an index.
 
-use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::plan::scan_hints::KeysetComparison;
-use node_sql_catalog::storage::encoding::{prefix_range, prefix_successor};
-use node_sql_catalog::storage::row_store::KeyRange;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
+use node_store_api::keys::{prefix_range, prefix_successor};
+use node_store_api::row_store::KeyRange;
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{ScanConstraintValue, push_equality_key};
 

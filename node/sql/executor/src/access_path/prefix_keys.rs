@@ -1,7 +1,7 @@
 //! Search keys for indexes on a prefix of a column, such as `KEY (slug(191))`. SQLite checks each row again.
 
-use node_sql_catalog::storage::encoding::push_key;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_tables::encoding::push_key;
 
 /// The number of characters that one non-ASCII character is assumed to equal at most, as `ß` equals `ss`.
 const EXPANSION_MAX: usize = 4;

@@ -1,7 +1,6 @@
 //! The session settings with which DDL is logged.
 
 use node_binlog::QueryEvent;
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
 use node_sql_catalog::context::SessionState;
 use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
@@ -11,6 +10,7 @@ use node_sql_parser::referenced_column_names;
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{DateTime, is_zero_date};
 use node_sql_types::time_zone::{SqlTimeZone, has_utc_offset};

@@ -1,19 +1,22 @@
 //! The text with which DDL is logged. It is rewritten if it has a password, depends on the session, or has clauses
 //! that Borealis ignores.
 
-use node_sql_catalog::accounts::{Account, AccountName};
-use node_sql_catalog::catalog::{IndexDef, TableDef, column_ordinals};
+use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::{AccountChange, AccountSpec, AlterAction, Ddl, EventSpec, TableName};
-use node_sql_catalog::storage::catalog_rows::{account_key, decode, event_key};
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
+use node_sql_parser::ast::{AccountChange, AccountSpec, AlterAction, EventSpec};
 use node_sql_parser::lexer::{Token, TokenKind, tokenize};
 use node_sql_parser::rewrite_for_replica;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
+use node_sql_types::schema::TableName;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::time_zone::SqlTimeZone;
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{account_key, decode, event_key};
+use node_tables::definition::{IndexDef, TableDef, column_ordinals};
 
 use super::LoggedDdl;
 use super::definition_change::DefinitionChange;

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::plan::{Ddl, TableName};
-use node_sql_catalog::storage::catalog_rows::{decode, table_key};
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::Ddl;
 use node_sql_parser::ast::ExprKind;
 use node_sql_parser::parse_expression_text;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ColumnDef, ColumnDefault, TableName};
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{decode, table_key};
+use node_tables::definition::TableDef;
 
 use super::LoggedDdl;
 use crate::connection::QueryEngine;

@@ -1,14 +1,15 @@
 //! Refuses the tables and rows that Borealis could store, but that would stop a MySQL replica.
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, ForeignKey, TableDef};
-use node_sql_catalog::plan::AlterAction;
-use node_sql_catalog::storage::encoding::{ROW_INDEX, index_range};
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_functions::is_session_dependent;
+use node_sql_parser::ast::AlterAction;
 use node_sql_parser::referenced_column_names;
 use node_sql_types::charset::Charset;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ColumnDef, ColumnDefault, ForeignKey};
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::keys::{ROW_INDEX, index_range};
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::definition::TableDef;
 
 use super::definition_change::{DefinitionChange, find_call};
 

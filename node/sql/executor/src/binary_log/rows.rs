@@ -1,10 +1,11 @@
 //! The events of a changed row.
 
 use node_binlog::{Change, Column, EventType, Origin, RowChange, TableMap, put_row_image};
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::storage::row_store::StoreTxn;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::Value;
+use node_store_api::row_store::StoreTxn;
+use node_tables::definition::TableDef;
 
 use super::replica_limits::check_row;
 use crate::connection::QueryEngine;

@@ -7,17 +7,21 @@
 use std::sync::Arc;
 
 use node_binlog::{Change, Origin, QueryEvent};
-use node_sql_catalog::binary_log::is_logging;
-use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::plan::{AlterAction, Ddl, PartitionChange, TableName};
+use node_binlog_store::is_logging;
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::schema::event_schedule::EventDef;
-use node_sql_catalog::schema::partitions::PartitionMethod;
-use node_sql_catalog::storage::catalog_rows::{database_key, key_after, table_key};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_catalog::variables::SessionVariables;
+use node_sql_parser::ast::{AlterAction, PartitionChange};
 use node_sql_types::error::SqlResult;
 use node_sql_types::literals::quote_string;
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::partitions::PartitionMethod;
+use node_store_api::keys::{ROW_INDEX, index_range, key_after};
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{database_key, table_key};
+use node_tables::definition::TableDef;
+use node_tables::encoding::decode_row;
 
 use super::ddl_settings::{
     for_stored_definition, has_unrepeatable_expression, with_client_text, with_utf8_text,

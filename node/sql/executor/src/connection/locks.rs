@@ -1,13 +1,13 @@
 //! The metadata locks of a session's transaction.
 
-use node_schema_change::SessionLocks;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::plan::Query;
-use node_sql_catalog::session::table_locks::{
+use node_coordination::table_locks::{
     DefinitionWaitGuard, MetadataLockKey, MetadataLockMode, MetadataLockSet,
 };
-use node_sql_catalog::storage::row_store::StoreTxn;
+use node_schema_change::SessionLocks;
+use node_sql_catalog::plan::Query;
 use node_sql_types::error::SqlResult;
+use node_store_api::row_store::StoreTxn;
+use node_tables::definition::TableDef;
 
 use super::QueryEngine;
 
@@ -55,7 +55,7 @@ impl QueryEngine {
 impl SessionLocks for QueryEngine {
     /// Commits a transaction of this session that has writes, subject to the locks that hold across instances.
     fn commit(&self, mut txn: Box<dyn StoreTxn>) -> SqlResult<()> {
-        if let Some(cluster) = self.context.instance.cluster_locks.get() {
+        if let Some(cluster) = self.context.instance.coordination.cluster_locks.get() {
             let own = self.context.session.lock().cluster_locks.clone();
             cluster.guard_commit(&mut *txn, &own, &self.metadata_locks.borrow())?;
         }

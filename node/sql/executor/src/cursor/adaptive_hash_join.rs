@@ -2,11 +2,11 @@
 //! restarts have cost as much as a full scan, the table is loaded into a [hash table](super::hash_table). A
 //! join therefore costs at most twice the optimum, whatever the planner estimated.
 
-use node_sql_catalog::storage::catalog_rows::key_after;
-use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
-use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
+use node_store_api::keys::{ROW_INDEX, index_prefix, index_range, key_after};
+use node_store_api::row_store::{Key, ReadMode};
+use node_tables::encoding::Cell;
 
 use super::hash_table::JoinHashTable;
 use super::{FIRST_BATCH_ROWS, TableScan, next_batch_size};

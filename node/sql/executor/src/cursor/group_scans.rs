@@ -1,11 +1,11 @@
 //! Scans that seek from one group of equal leading key parts to the next: loose index scans, and scans of an index
 //! with mixed directions.
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::encoding::prefix_range;
-use node_sql_catalog::storage::key_parts::prefix_len;
-use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::prefix_range;
+use node_store_api::row_store::{Key, KeyRange, ReadMode, StoreTxn};
+use node_tables::definition::TableDef;
+use node_tables::key_parts::prefix_len;
 
 use super::TableScan;
 use crate::access_path::KeyOrRange;

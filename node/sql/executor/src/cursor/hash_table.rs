@@ -5,13 +5,12 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 
 use foldhash::fast::RandomState;
 use node_locks::memory_budget::MemoryReservation;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::encoding::{
-    Cell, ColumnOffsets, KEY_PREFIX_LEN, cell_at, cell_bytes, push_key, push_values,
-};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
+use node_store_api::keys::KEY_PREFIX_LEN;
+use node_tables::definition::TableDef;
+use node_tables::encoding::{Cell, ColumnOffsets, cell_at, cell_bytes, push_key, push_values};
 
 use crate::access_path::{HashJoinKey, push_equality_key};
 

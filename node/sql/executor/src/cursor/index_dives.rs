@@ -2,10 +2,10 @@
 //! first counts the rows in the ranges that it could read.
 
 use node_sql_catalog::plan::scan_hints::RangeHint;
-use node_sql_catalog::storage::encoding::{decode_row, index_entry};
-use node_sql_catalog::storage::row_store::{KeyRange, ReadMode};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
+use node_store_api::row_store::{KeyRange, ReadMode};
+use node_tables::encoding::{decode_row, index_entry};
 
 use super::locking_reads::LockingScan;
 use super::{MAX_BATCH_ROWS, TableScan};

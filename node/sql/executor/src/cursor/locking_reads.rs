@@ -1,10 +1,11 @@
 //! Locking reads, which see the latest committed rows and take the locks that InnoDB would take.
 
-use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::plan::TableAccess;
-use node_sql_catalog::storage::encoding::{decode_row, index_entries, prefix_successor};
-use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::prefix_successor;
+use node_store_api::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::encoding::{decode_row, index_entries};
 
 use super::TableScan;
 use super::semi_consistent_reads::SemiConsistentRow;

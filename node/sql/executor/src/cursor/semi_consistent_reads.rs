@@ -3,8 +3,8 @@
 //! changed.
 
 use bytes::Bytes;
-use node_sql_catalog::storage::row_store::{Key, ReadMode, RowLockIntent, StoreTxn};
 use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{Key, ReadMode, RowLockIntent, StoreTxn};
 
 use super::TableScan;
 use crate::access_path::KeyOrRange;

@@ -3,12 +3,13 @@
 use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::plan::TableAccess;
-use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range};
-use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::keys::{ROW_INDEX, index_range};
+use node_store_api::row_store::{Key, KeyRange, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{definition_key, matches_table_version};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::encoding::{decode_row, index_entries};
 
 use super::{TableScan, range_after};
 use crate::access_path::KeyOrRange;

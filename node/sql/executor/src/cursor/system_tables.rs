@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 
-use node_sql_catalog::binary_log::is_position_variable;
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::storage::encoding::push_key;
+use node_sql_catalog::log_position::is_position_variable;
 use node_sql_types::error::SqlResult;
 use node_sql_types::like::like_matches;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
+use node_tables::encoding::push_key;
 
 use super::TableScan;
 

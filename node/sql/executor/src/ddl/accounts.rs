@@ -1,11 +1,13 @@
 //! Account management statements such as CREATE USER and GRANT. Each account is a catalog row.
 
 use node_sql_catalog::accounts::builtin::builtin_accounts;
-use node_sql_catalog::accounts::{Account, AccountName, Accounts, Credential, Grant, GrantLevel, Privileges};
-use node_sql_catalog::plan::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
-use node_sql_catalog::storage::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::accounts::{Account, Accounts};
+use node_sql_parser::ast::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
+use node_sql_parser::credentials::Credential;
+use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
 
 use super::DdlExecutor;
 

@@ -1,19 +1,20 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
 use node_schema_change::{CatalogSession, ChangePlan, ChangeSteps, TableChange, check_not_changing};
-use node_sql_catalog::catalog::{CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef};
-use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
-use node_sql_catalog::schema::fulltext::TokenizerOptions;
+use node_sql_catalog::schema::fulltext_search::tokenizer_options;
 use node_sql_catalog::schema::indexes::{check_key_lengths, longest_prefix};
 use node_sql_catalog::schema::stored_statistics::StoredStatistics;
-use node_sql_catalog::storage::catalog_rows::{database_key, table_key, table_version_stamp};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, index_range};
-use node_sql_catalog::storage::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::{check_row_size, check_table_definition};
+use node_sql_parser::ast::{AlterAction, PartitionChange};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, TableName};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::ColumnType;
+use node_store_api::keys::{ROW_INDEX, index_range};
+use node_store_api::row_store::{Key, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{database_key, table_key, table_version_stamp};
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
 
 use super::DdlExecutor;
 use super::alter_algorithm::AlterAlgorithm;
@@ -284,7 +285,7 @@ impl DdlExecutor<'_> {
     fn record_tokenizer_options(&self, table: &mut TableDef, is_built: impl Fn(&IndexDef) -> bool) {
         let session = self.engine.context.session.lock();
         for index in table.indexes.iter_mut().filter(|index| is_built(index)) {
-            index.tokenizer = TokenizerOptions::for_index(index, &session.variables);
+            index.tokenizer = tokenizer_options(index, &session.variables);
         }
     }
 
@@ -377,7 +378,7 @@ impl DdlExecutor<'_> {
             self.register_with_parent_table(txn, new, key)?;
         }
         check_weights_before_publishing(txn, old, new, request.upgraded)?;
-        if let Some(to) = request.name.filter(|to| **to != TableName::from_table(old)) {
+        if let Some(to) = request.name.filter(|to| **to != old.table_name()) {
             let named = new.clone();
             self.assign_table_name(txn, new, to)?;
             self.update_own_constraints(&named, new)?;
@@ -448,9 +449,7 @@ impl DdlExecutor<'_> {
             with_translate_context(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;
         }
         draft.foreign_keys.iter().try_for_each(|key| check_cascades(draft, key))?;
-        if let Some(to) =
-            request.name.filter(|to| **to != TableName::from_table(table) && table.temporary.is_none())
-        {
+        if let Some(to) = request.name.filter(|to| **to != table.table_name() && table.temporary.is_none()) {
             let (key, database) = (table_key(&to.database, &to.table), database_key(&to.database));
             self.transaction(|_, txn| {
                 if txn.get(&database, ReadMode::Latest)?.is_none() {

@@ -5,11 +5,12 @@
 //! production. This module therefore reports what InnoDB would do, even for an empty table, regardless of
 //! what Borealis actually rebuilds.
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::plan::{AlterAction, ColumnPosition};
+use node_sql_parser::ast::{AlterAction, ColumnPosition};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::ColumnType;
+use node_tables::definition::TableDef;
 
 const TYPE_CHANGE_REASON: &str = "Cannot change column type INPLACE";
 const NULL_CONVERSION_REASON: &str = "cannot silently convert NULL values, as required in this SQL_MODE";

@@ -3,18 +3,19 @@
 //! Column names in the statement refer to the old definition, so two columns can swap names. DROP clauses are
 //! applied first, so a new key can reuse the name of a dropped one regardless of the order of the clauses.
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef};
-use node_sql_catalog::column_conversion::implicit_default;
-use node_sql_catalog::plan::{AlterAction, ColumnPosition};
 use node_sql_catalog::schema::indexes::{
     add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name_error, index_position,
     no_such_key_error, non_redundant_indexes,
 };
 use node_sql_frontend::{check_auto_increment, name_check_constraints};
+use node_sql_parser::ast::{AlterAction, ColumnPosition};
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::ColumnType;
+use node_tables::column_conversion::implicit_default;
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::alter::{find_check_constraint, set_columns};
 

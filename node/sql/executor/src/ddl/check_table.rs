@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, column_ordinals};
-use node_sql_catalog::column_conversion::{ColumnConverter, invalid_enum_value};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::storage::catalog_rows::{decode, key_after, table_key};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
-use node_sql_catalog::storage::row_store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::{ColumnDef, TableName};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_store_api::keys::{ROW_INDEX, index_range, key_after};
+use node_store_api::row_store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{decode, table_key};
+use node_tables::column_conversion::{ColumnConverter, invalid_enum_value};
+use node_tables::definition::{IndexDef, TableDef, column_ordinals};
+use node_tables::encoding::{decode_row, index_entries, row_key};
 
 use super::collation_weights::text_links;
 use super::upgrade::LEGACY_WEIGHTS_WARNING;
@@ -70,7 +71,7 @@ impl CheckTableReport {
                 "Foreign key '{}' links it to table '{}.{}', which has other collation weights",
                 link.key.name, link.other.database, link.other.name
             ));
-            report.needs_rebuild = Some(TableName::from_table(link.legacy_side(table)));
+            report.needs_rebuild = Some(link.legacy_side(table).table_name());
         }
         Ok(report)
     }

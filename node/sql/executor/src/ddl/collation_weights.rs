@@ -1,4 +1,4 @@
-//! Chooses a table's collation weights ([`node_sql_catalog::schema::sort_order`]) so that both sides of a foreign key
+//! Chooses a table's collation weights ([`node_tables::sort_order`]) so that both sides of a foreign key
 //! agree on which strings are equal.
 //!
 //! - A table with the current weights keeps them.
@@ -7,13 +7,14 @@
 //! - No statement links tables with different weights. Release 0.2.0 did, and [`crate::foreign_keys`] handles those.
 
 use node_schema_change::RowBatches;
-use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, column_ordinals};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, key_after, scan_all, table_key};
-use node_sql_catalog::storage::encoding::{decode_row, prefix_range};
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ForeignKey, TableName};
 use node_sql_types::types::Value;
+use node_store_api::keys::{key_after, prefix_range};
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{all_tables_range, decode, scan_all, table_key};
+use node_tables::definition::{IndexDef, TableDef, column_ordinals};
+use node_tables::encoding::decode_row;
 
 use super::DdlExecutor;
 use super::check_table::describe_row;
@@ -98,7 +99,7 @@ fn outside_links(
     rebuilt: &[TableName],
 ) -> SqlResult<Vec<TextLink>> {
     let mut links = text_links(txn, table, ReadMode::Latest)?;
-    links.retain(|link| !rebuilt.contains(&TableName::from_table(&link.other)));
+    links.retain(|link| !rebuilt.contains(&link.other.table_name()));
     Ok(links)
 }
 

@@ -1,10 +1,12 @@
 //! CREATE EVENT, ALTER EVENT and DROP EVENT.
 
-use node_sql_catalog::plan::{EventSpec, TableName};
-use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
-use node_sql_catalog::storage::catalog_rows::{database_key, decode, encode, event_key};
-use node_sql_catalog::storage::row_store::ReadMode;
+use node_sql_catalog::schema::event_schedule::EventDef;
+use node_sql_parser::ast::EventSpec;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::{EventStatus, Schedule};
+use node_store_api::row_store::ReadMode;
+use node_tables::catalog_rows::{database_key, decode, encode, event_key};
 
 use super::DdlExecutor;
 use crate::events::last_run_key;

@@ -4,19 +4,19 @@
 use std::sync::Arc;
 
 use node_schema_change::RowBatches;
-use node_sql_catalog::catalog::{
-    ForeignKey, IndexDef, ReferencingForeignKey, TableDef, check_identifier_length, column_ordinals,
-};
-use node_sql_catalog::plan::AlterAction;
-use node_sql_catalog::schema::partitions::Partitioning;
-use node_sql_catalog::storage::catalog_rows::{
-    all_tables_range, decode, definition_key, matches_table_version, scan_all,
-};
-use node_sql_catalog::storage::encoding::decode_row;
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::catalog::ReferencingForeignKey;
+use node_sql_catalog::schema::partitions::partitioning_columns;
+use node_sql_parser::ast::AlterAction;
+use node_sql_parser::identifiers::check_identifier_length;
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ForeignKey;
+use node_sql_types::schema::partitions::Partitioning;
 use node_sql_types::types::ColumnType;
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{all_tables_range, decode, definition_key, matches_table_version, scan_all};
+use node_tables::definition::{IndexDef, TableDef, column_ordinals};
+use node_tables::encoding::decode_row;
 
 use super::{DdlExecutor, write_table};
 use crate::foreign_keys::{find_supporting_index, has_parent, missing_parent_error};
@@ -411,7 +411,7 @@ impl DdlExecutor<'_> {
         if let Some(partitioning) = &old.partitioning
             && new.partitioning.is_some()
             && let Some(column) =
-                partitioning_columns(partitioning, old)?.iter().find(|column| !stays(column))
+                columns_used_by_partitioning(partitioning, old)?.iter().find(|column| !stays(column))
         {
             let text = format!(
                 "Column '{column}' has a partitioning function dependency and cannot be dropped or renamed."
@@ -558,12 +558,12 @@ fn rename_generated_constraint(name: &mut String, kind: &str, old: &str, new: &s
 }
 
 /// Returns the columns that the partitioning uses.
-fn partitioning_columns(partitioning: &Partitioning, table: &TableDef) -> SqlResult<Vec<String>> {
+fn columns_used_by_partitioning(partitioning: &Partitioning, table: &TableDef) -> SqlResult<Vec<String>> {
     let mut all = Vec::new();
     for rule in std::iter::once(&partitioning.rule).chain(&partitioning.subpartition_rule) {
         all.extend(match &rule.expression {
             Some(expression) => referenced_column_names(expression)?,
-            None => rule.column_names(table),
+            None => partitioning_columns(rule, table),
         });
     }
     Ok(all)

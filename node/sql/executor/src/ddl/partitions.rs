@@ -2,23 +2,28 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::column_conversion::ColumnConverter;
-use node_sql_catalog::plan::{PartitionChange, TableAccess};
+use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::schema::partitions::{
-    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionValues, Partitioning, PartitioningFunction,
+    any_partition_predicate, partitioning_columns, predicate_for_names,
 };
-use node_sql_catalog::storage::encoding::{decode_row, push_key};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::{
     PartitionExpression, analyze_partition_expression, translate_filtered_scan, translate_row_expression,
 };
+use node_sql_parser::ast::PartitionChange;
 use node_sql_parser::{assign_subpartitions, numbered_partitions};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::{quote_string, upper_hex};
+use node_sql_types::schema::ColumnDef;
+use node_sql_types::schema::partitions::{
+    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionValues, Partitioning, PartitioningFunction,
+};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_store_api::row_store::{Key, ReadMode, StoreTxn};
+use node_tables::column_conversion::ColumnConverter;
+use node_tables::definition::TableDef;
+use node_tables::encoding::{decode_row, push_key};
 
 use super::DdlExecutor;
 use crate::auto_increment::{largest_used_value, record_used_value};
@@ -136,7 +141,7 @@ impl DdlExecutor<'_> {
             SqlError::new(1659, text)
         };
         let Some(expression) = &rule.expression else {
-            let columns = rule.column_names(table);
+            let columns = partitioning_columns(rule, table);
             for name in &columns {
                 let Some(position) = table.column(name) else { return Err(unknown_partition_column_error()) };
                 match &table.columns[position].ty {
@@ -331,7 +336,7 @@ impl DdlExecutor<'_> {
     /// Fails with 1526 if an existing row would have no partition.
     pub(super) fn check_rows_have_partitions(&self, new: &TableDef) -> SqlResult<()> {
         let Some(rule) = &new.partitioning else { return Ok(()) };
-        let Some(fits) = rule.any_partition_predicate(new) else { return Ok(()) };
+        let Some(fits) = any_partition_predicate(rule, new) else { return Ok(()) };
         let mut misfit = None;
         let condition = format!("({fits}) IS NOT TRUE");
         self.for_each_matching_row(
@@ -398,7 +403,7 @@ pub(super) fn deleted_rows_condition(
     let (PartitionChange::Drop(names) | PartitionChange::Truncate(names)) = change else { return Ok(None) };
     let partitioning = table.partitioning.as_ref().ok_or_else(not_partitioned_error)?;
     let all: Vec<String> = partitioning.partitions.iter().map(|one| one.name.clone()).collect();
-    partitioning.predicate_for_names(table, if names.is_empty() { &all } else { names }).map(Some)
+    predicate_for_names(partitioning, table, if names.is_empty() { &all } else { names }).map(Some)
 }
 
 /// Deletes the rows of dropped or truncated partitions. Their AUTO_INCREMENT values stay used.

@@ -6,18 +6,18 @@ mod mysql_equivalence;
 use std::sync::Arc;
 
 use node_schema_change::RowBatches;
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::column_conversion::{
-    ColumnConverter, auto_increment_value, implicit_default, integer_value, parse_default_literal,
-};
-use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::Query;
-use node_sql_catalog::storage::encoding::decode_row;
 use node_sql_types::charset::Charset;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, format_timestamp_in_zone, parse_datetime_prefix};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_tables::column_conversion::{
+    ColumnConverter, auto_increment_value, implicit_default, integer_value, parse_default_literal,
+};
+use node_tables::definition::TableDef;
+use node_tables::encoding::decode_row;
 
 use self::mysql_equivalence::{is_rebuild_repeatable, keeps_stored_values, numbering_index};
 use super::DdlExecutor;

@@ -1,9 +1,10 @@
 //! Catalog rows that the writer publishes for replicas: its write forwarding address, and injected faults.
 
-use node_sql_catalog::fault_injection::ReplicaFault;
+use node_sql_catalog::replica_fault::encode_replica_fault;
 use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
-use node_sql_catalog::storage::catalog_rows::{encode, forwarding_endpoint_key, replica_fault_key};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::ReplicaFault;
+use node_tables::catalog_rows::{encode, forwarding_endpoint_key, replica_fault_key};
 
 use super::DdlExecutor;
 
@@ -26,7 +27,7 @@ impl DdlExecutor<'_> {
         if let Some(name) = fault.replica.as_ref().filter(|name| !known(name)) {
             return Err(SqlError::new(1105, format!("There is no replica '{name}'")));
         }
-        let row = fault.encode_row()?;
+        let row = encode_replica_fault(fault)?;
         self.transaction(|executor, txn| {
             txn.lock(&replica_fault_key(), executor.wait)?;
             Ok(txn.put(replica_fault_key(), row.clone())?)

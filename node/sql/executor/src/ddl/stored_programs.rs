@@ -1,15 +1,14 @@
 //! CREATE, ALTER and DROP for stored procedures, functions and triggers.
 
 use node_schema_change::check_not_changing;
-use node_sql_catalog::accounts::GrantLevel;
-use node_sql_catalog::catalog::{Routine, RoutineCharacteristics, TableDef, Trigger};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::storage::catalog_rows::{
-    database_key, decode, encode, routine_key, scan_all, tables_range,
-};
-use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_parser::parse_characteristics;
+use node_sql_types::accounts::GrantLevel;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::{Routine, RoutineCharacteristics, Trigger};
+use node_store_api::row_store::ReadMode;
+use node_tables::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
+use node_tables::definition::TableDef;
 
 use super::{DdlExecutor, write_table};
 

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_catalog::plan::Query;
 use node_sql_frontend::{translate_for_column, type_class};
 use node_sql_types::error::SqlResult;
 use node_sql_types::literals::quote_identifier;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::ColumnType;
+use node_tables::definition::TableDef;
 
 use super::DdlExecutor;
 use crate::connection::with_translate_context;

@@ -1,15 +1,16 @@
 //! Upgrades tables that an earlier release stored in an older format, and reports those that need a user's repair.
 //!
-//! The only such format is the sort order of strings in keys ([`node_sql_catalog::schema::sort_order`]). A
+//! The only such format is the sort order of strings in keys ([`node_tables::sort_order`]). A
 //! table is upgraded by a rebuild, together with the tables that foreign keys on text link to it
 //! ([`super::collation_weights`]). A crash leaves them all unchanged, and the next writer starts again.
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::plan::{AlterAction, TableName};
-use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, scan_all};
-use node_sql_catalog::storage::format_versions::UNICODE_WEIGHTS;
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_parser::ast::AlterAction;
 use node_sql_types::error::{RetryReason, SqlResult};
+use node_sql_types::schema::TableName;
+use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_tables::catalog_rows::{all_tables_range, decode, scan_all};
+use node_tables::definition::TableDef;
+use node_tables::format_versions::UNICODE_WEIGHTS;
 
 use super::DdlExecutor;
 use super::collation_weights::text_links;

@@ -1,9 +1,9 @@
 //! The settings that are fixed when the volume is created.
 
-use node_sql_catalog::name_case::VolumeSettings;
-use node_sql_catalog::storage::catalog_rows::{databases_range, decode, encode, volume_settings_key};
-use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_types::error::SqlResult;
+use node_sql_types::name_case::VolumeSettings;
+use node_store_api::row_store::ReadMode;
+use node_tables::catalog_rows::{databases_range, decode, encode, volume_settings_key};
 
 use super::DdlExecutor;
 

@@ -13,12 +13,10 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::storage::format_versions::ID_RESERVATIONS;
-use node_sql_catalog::storage::row_store::{Isolation, StoreError, StoreTxn, TxnOptions};
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError, SqlResult, WarningLevel};
+use node_store_api::row_store::{Isolation, StoreError, StoreTxn, TxnOptions};
+use node_tables::definition::TableDef;
+use node_tables::format_versions::ID_RESERVATIONS;
 
 use super::DmlExecutor;
 use crate::auto_increment::{reservation_conflict_key, reservation_key};

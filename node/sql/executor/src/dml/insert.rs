@@ -3,15 +3,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef, TriggerEvent};
-use node_sql_catalog::column_conversion::{auto_increment_value, implicit_default, integer_value};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{
-    BindParameterSource, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate,
+    BindParameterSource, Insert, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate,
 };
-use node_sql_catalog::storage::row_store::StoreError;
+use node_sql_parser::ast::InsertKind;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::programs::TriggerEvent;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::{ColumnType, Value};
+use node_store_api::row_store::StoreError;
+use node_tables::column_conversion::{auto_increment_value, implicit_default, integer_value};
+use node_tables::definition::TableDef;
 
 use super::load_data::LoadDataState;
 use super::update::RowUpdate;

@@ -3,10 +3,10 @@
 use std::cmp::Ordering;
 use std::sync::atomic;
 
-use node_sql_catalog::catalog::ColumnDef;
 use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{Insert, InsertRow};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::Value;
 
 use super::DmlExecutor;

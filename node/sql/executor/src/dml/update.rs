@@ -4,11 +4,12 @@ use std::cell::Cell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{TableDef, TriggerEvent};
 use node_sql_catalog::plan::{Delete, Query, Update, ViewOrPartitionChecks};
-use node_sql_catalog::storage::row_store::Key;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::programs::TriggerEvent;
 use node_sql_types::types::Value;
+use node_store_api::row_store::Key;
+use node_tables::definition::TableDef;
 
 use super::{
     DmlExecutor, DmlResult, generated_column_error, has_before_trigger, is_same_row, references_itself,

@@ -1,7 +1,7 @@
 //! Parses the search string of MATCH ... AGAINST.
 
-use node_sql_catalog::schema::fulltext::{TokenizerOptions, is_word_char, words};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_tables::fulltext::{TokenizerOptions, is_word_char, words};
 
 /// The operator before a term IN BOOLEAN MODE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

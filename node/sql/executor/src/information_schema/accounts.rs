@@ -1,10 +1,12 @@
 //! System tables about accounts and their privileges.
 
-use node_sql_catalog::accounts::{Account, AccountName, Grant, GrantLevel, Privileges};
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::accounts::Account;
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
+use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use super::{MetadataVisibility, datetime_from_seconds, row_from_cells, text};
 

@@ -1,10 +1,12 @@
 //! The COLUMNS, STATISTICS and ST_GEOMETRY_COLUMNS system tables.
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef, TableStats};
+use node_sql_catalog::catalog::TableStats;
 use node_sql_frontend::canonical_expression_text;
-use node_sql_geometry::SpatialReferenceSystem;
 use node_sql_types::literals::upper_hex;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
+use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::{ColumnType, IntKind, StorageClass, Value};
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{MetadataVisibility, count, text};
 use crate::show::current_timestamp;

@@ -1,7 +1,7 @@
 //! System tables about keys and constraints.
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use super::{count, text};
 

@@ -1,10 +1,11 @@
 //! The `information_schema.EVENTS` table.
 
-use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
+use node_sql_catalog::schema::event_schedule::EventDef;
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::programs::{EventStatus, Schedule};
 use node_sql_types::temporal::DateTime;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;

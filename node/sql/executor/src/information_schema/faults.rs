@@ -1,11 +1,11 @@
 //! The system tables about fault rules and about the errors that users have received.
 
+use node_fault_rules::rules::StoredRule;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::fault_injection::rules::StoredRule;
-use node_sql_catalog::storage::catalog_rows::fault_rules_key;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
+use node_tables::catalog_rows::fault_rules_key;
 
 use super::{count, text};
 use crate::fault_rule_store::own_rules;

@@ -4,12 +4,13 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
+use node_sql_catalog::catalog::{Catalog, TableStats};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::status;
-use node_sql_catalog::storage::row_store::OpenTransaction;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::{StorageClass, Value};
+use node_store_api::row_store::OpenTransaction;
+use node_tables::definition::TableDef;
 
 use super::{count, datetime_from_seconds, row_with_zero_defaults, size_estimate_cells, text};
 

@@ -1,7 +1,8 @@
 //! InnoDB's data dictionary tables about columns, indexes and foreign keys, using InnoDB's type codes.
 
-use node_sql_catalog::catalog::{ColumnDef, ForeignKey, IndexDef, TableDef};
+use node_sql_types::schema::{ColumnDef, ForeignKey};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{count, row_with_zero_defaults, text};
 

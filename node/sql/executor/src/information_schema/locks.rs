@@ -5,16 +5,17 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::storage::encoding::index_prefix;
-use node_sql_catalog::storage::row_store::{Key, OpenTransaction, RowLock};
 use node_sql_parser::redaction::redact_passwords;
 use node_sql_types::error::SqlResult;
+use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
+use node_store_api::keys::index_prefix;
+use node_store_api::row_store::{Key, OpenTransaction, RowLock};
+use node_tables::definition::TableDef;
 
 use super::{count, row_from_cells, text};
 
@@ -51,9 +52,8 @@ fn lock_mode_name(lock: &RowLock) -> &'static str {
 /// Returns the secondary index of a locked key, or `None` for a row key.
 fn locked_index<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
     let others = table.indexes.iter().filter(|index| !index.primary);
-    let of = |index: &&node_sql_catalog::catalog::IndexDef| {
-        lock.key.starts_with(&index_prefix(table.id, index.id))
-    };
+    let of =
+        |index: &&node_tables::definition::IndexDef| lock.key.starts_with(&index_prefix(table.id, index.id));
     others.into_iter().find(of).map(|index| index.name.as_str())
 }
 

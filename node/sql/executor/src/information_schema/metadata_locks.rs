@@ -1,10 +1,11 @@
 //! `performance_schema.metadata_locks`, and the table behind SHOW OPEN TABLES.
 
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_coordination::lock_listing::{ListedLock, LockedObject};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::session::lock_listing::{ListedLock, LockedObject};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use super::{SchemaObjectFilter, count, matching_tables, row_from_cells, text};
 

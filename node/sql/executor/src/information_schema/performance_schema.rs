@@ -5,17 +5,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use foldhash::HashMap;
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::performance_schema::{
     CONSUMERS, DigestSummary, ErrorSummary, InstrumentationSetup, InstrumentedThread, QueryLogEntry,
     RowIoCounts, StatementEvent, StatementTotals,
 };
 use node_sql_catalog::status::statement_event_names;
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::{DateTime, format_time};
 use node_sql_types::types::Value;
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{SchemaObjectFilter, count, matching_tables, row_with_zero_defaults, text};
 use crate::access_path::ROWS_BY_HIDDEN_KEY;

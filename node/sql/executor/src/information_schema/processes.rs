@@ -2,14 +2,15 @@
 
 use std::collections::HashSet;
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::{ProcessInfo, SessionContext};
 use node_sql_catalog::session::forwarding::ForwardedSession;
 use node_sql_parser::redaction::redact_passwords;
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::SqlResult;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use super::{count, row_from_cells, text};
 
@@ -71,7 +72,7 @@ pub(super) fn rows(
         (session.account.clone(), session.user.clone(), session.roles.clone())
     };
     let all = catalog.effective_privileges(&own, &roles)?.global().contains(Privileges::PROCESS);
-    let waits = ctx.instance.table_locks.wait_states();
+    let waits = ctx.instance.coordination.table_locks.wait_states();
     let origins = ctx.instance.forwarded_sessions.lock().clone();
     let mut rows = Vec::new();
     for mut process in ctx.instance.host.processes() {

@@ -1,10 +1,11 @@
 //! System tables about stored procedures, functions and triggers.
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{CreationCharsets, ParameterMode, Routine, TableDef, Trigger, TriggerEvent};
 use node_sql_parser::parse_characteristics;
+use node_sql_types::accounts::AccountName;
+use node_sql_types::schema::programs::{CreationCharsets, ParameterMode, Routine, Trigger, TriggerEvent};
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::{ColumnType, Value};
+use node_tables::definition::TableDef;
 
 use super::columns::{data_type, precision_and_scale};
 use super::{MetadataVisibility, count, text};

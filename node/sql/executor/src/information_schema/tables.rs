@@ -1,11 +1,12 @@
 //! The TABLES and PARTITIONS system tables, and table size estimates.
 
-use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
+use node_sql_catalog::catalog::{Catalog, TableStats};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::schema::partitions::PartitioningFunction;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::partitions::PartitioningFunction;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use super::views::resolve_view_columns;
 use super::{INFORMATION_SCHEMA, SchemaObjectFilter, count, datetime_from_seconds, matching_tables, text};

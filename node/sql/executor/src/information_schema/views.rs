@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{Catalog, TableDef, View, ViewCheckOption};
-use node_sql_catalog::context::{SessionContext, WarningLevel};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::SessionContext;
 use node_sql_frontend::system_tables::is_public;
 use node_sql_frontend::{ViewDependencies, current_view_columns, view_dependencies};
-use node_sql_types::error::SqlResult;
+use node_sql_types::accounts::AccountName;
+use node_sql_types::error::{SqlResult, WarningLevel};
+use node_sql_types::schema::programs::{View, ViewCheckOption};
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 use super::columns::columns;
 use super::{MetadataVisibility, SchemaObjectFilter, matching_tables, text};

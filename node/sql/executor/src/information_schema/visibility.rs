@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{AccountName, EffectivePrivileges, Privileges};
-use node_sql_catalog::catalog::{Catalog, Routine, TableDef};
+use node_sql_catalog::accounts::EffectivePrivileges;
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::programs::Routine;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
+use node_tables::definition::TableDef;
 
 pub(crate) struct MetadataVisibility {
     pub(crate) account: AccountName,

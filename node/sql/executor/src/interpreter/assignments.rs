@@ -4,12 +4,12 @@ use std::mem::discriminant;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{AssignmentTarget, Query, SetItem, SetValue, Statement};
-use node_sql_catalog::schema::stored_program::{FragmentTarget, LocalVariable, SqlFragment};
+use node_sql_catalog::schema::stored_program::convert_for_variable;
 use node_sql_catalog::session::user_variable_type::UserVariableType;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::stored_program::{FragmentTarget, LocalVariable, SqlFragment};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnType, Value};
 
 use super::{Interpreter, bind_locals, no_data_condition};
@@ -138,7 +138,7 @@ impl Interpreter<'_, '_> {
     /// Assigns the result of an expression. After an error, a variable is NULL and a column of NEW is unchanged.
     pub(super) fn assign(&mut self, slot: usize, value: SqlResult<Value>) -> SqlResult<()> {
         let value =
-            value.and_then(|value| self.program.convert_for_variable(slot, value, self.runner.context()));
+            value.and_then(|value| convert_for_variable(self.program, slot, value, self.runner.context()));
         self.locals[slot] = value.inspect_err(|error| {
             if error.retry_reason().is_none() && !self.program.is_trigger_column(slot) {
                 self.locals[slot] = Value::Null;

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::schema::stored_program::Signal;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::stored_program::Signal;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 
 use super::{HandledCondition, Interpreter};
 

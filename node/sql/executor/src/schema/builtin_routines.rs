@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, LazyLock};
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::Routine;
 use node_sql_catalog::schema::stored_program::CompiledRoutine;
 use node_sql_frontend::compile_routine;
 use node_sql_parser::parse_routine;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::engine_version::EngineVersion;
+use node_sql_types::schema::programs::Routine;
 
 /// Aurora's procedures in `mysql` that fail with error 1235. Most need a binary log or an external source.
 const UNSUPPORTED_PROCEDURES: &[&str] = &[

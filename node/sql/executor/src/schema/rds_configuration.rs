@@ -1,10 +1,10 @@
 //! `mysql.rds_configuration`. Its one setting is a catalog row, so all instances see it and it survives a failover.
 
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::storage::catalog_rows::{encode, rds_configuration_key};
 use node_sql_catalog::variables::GlobalVariables;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
+use node_tables::catalog_rows::{encode, rds_configuration_key};
 use serde::{Deserialize, Serialize};
 
 use crate::ddl::DdlExecutor;

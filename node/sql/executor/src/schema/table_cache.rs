@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_locks::RwLock;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{decode, matches_table_version};
-use node_sql_catalog::storage::row_store::{Key, KeyRange};
 use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{Key, KeyRange};
+use node_tables::catalog_rows::{decode, matches_table_version};
+use node_tables::definition::TableDef;
 
 struct CachedTable {
     table: Arc<TableDef>,

@@ -1,15 +1,13 @@
 //! Executes ALTER SYSTEM: Aurora's fault injection queries, and the statements that add and end fault rules.
 
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::fault_injection::InjectedFault;
-use node_sql_catalog::fault_injection::rules::{FaultAction, FaultEvent, FaultRule};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::storage::catalog_rows::replica_fault_key;
-use node_sql_catalog::storage::format_versions::FAULT_RULES;
-use node_sql_catalog::storage::row_store::ReadMode;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, InjectedFault};
+use node_sql_types::schema::TableName;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_store_api::row_store::ReadMode;
+use node_tables::catalog_rows::replica_fault_key;
+use node_tables::format_versions::FAULT_RULES;
 
 use super::{ResultSink, Session};
 

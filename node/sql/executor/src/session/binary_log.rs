@@ -4,9 +4,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use node_binlog::{DumpRequest, DumpStart, EventDescription, FIRST_POSITION, file_name, parse_file_name};
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::binary_log::{BinaryLog, LogPosition, LogReader, PositionRequest, PurgeLimit};
-use node_sql_catalog::plan::{BinaryLogChange, ShowBinaryLog};
+use node_binlog_store::{BinaryLog, LogReader, PurgeLimit};
+use node_sql_catalog::log_position::{LogPosition, PositionRequest};
+use node_sql_catalog::plan::BinaryLogChange;
+use node_sql_parser::ast::ShowBinaryLog;
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-use node_sql_catalog::binary_log::{BinaryLog, PurgeLimit};
+use node_binlog_store::{BinaryLog, PurgeLimit};
 use node_sql_catalog::context::KillSignal;
-use node_sql_catalog::storage::format_versions::BINARY_LOG;
 use node_sql_types::error::SqlResult;
+use node_tables::format_versions::BINARY_LOG;
 
 use super::SessionManager;
 use crate::schema::rds_configuration::RdsConfiguration;

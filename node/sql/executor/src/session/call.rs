@@ -5,8 +5,9 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
-use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
+use node_sql_catalog::schema::stored_program::{CompiledRoutine, get_or_translate};
 use node_sql_frontend::translate_program_statement;
+use node_sql_parser::stored_program::{SqlFragment, StoredProgram};
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
@@ -63,14 +64,13 @@ impl StatementRunner for ProcedureRunner<'_> {
         let version = self.session.store.catalog_version();
         self.session.catalog_at_plan = version;
         let view = self.session.schema_view();
-        piece
-            .get_or_translate(self.session.context.plan_cache_version(version), || {
-                with_translate_context(&self.session.context, &view, |ctx| {
-                    translate_program_statement(program, piece, ctx)
-                })
+        get_or_translate(piece, self.session.context.plan_cache_version(version), || {
+            with_translate_context(&self.session.context, &view, |ctx| {
+                translate_program_statement(program, piece, ctx)
             })
-            .inspect(|plan| self.session.note_ddl_text(&plan.statement, &piece.text))
-            .map_err(|error| self.session.commit_before_invalid_ddl(&piece.text, error))
+        })
+        .inspect(|plan| self.session.note_ddl_text(&plan.statement, &piece.text))
+        .map_err(|error| self.session.commit_before_invalid_ddl(&piece.text, error))
     }
     fn read(
         &mut self,

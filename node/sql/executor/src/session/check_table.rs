@@ -1,8 +1,9 @@
 //! Builds the result set of CHECK TABLE.
 
-use node_sql_catalog::plan::{Show, TableName};
+use node_sql_parser::ast::Show;
 use node_sql_types::error::SqlResult;
 use node_sql_types::literals::quote_identifier;
+use node_sql_types::schema::TableName;
 
 use super::Session;
 

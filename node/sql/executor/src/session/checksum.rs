@@ -6,14 +6,15 @@
 use std::sync::Arc;
 
 use node_binlog::record_format::{encode_value, encode_zero_value};
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::plan::ChecksumTable;
-use node_sql_catalog::storage::catalog_rows::key_after;
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_functions::Crc;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_store_api::keys::{ROW_INDEX, index_range, key_after};
+use node_store_api::row_store::ReadMode;
+use node_tables::definition::TableDef;
+use node_tables::encoding::decode_row;
 
 use super::{ResultSink, Session};
 use crate::rows::with_txn;

@@ -7,13 +7,12 @@
 
 use std::collections::BTreeMap;
 
+use node_coordination::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
+use node_coordination::table_locks::MetadataLockSet;
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{Ddl, TableName};
-use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
-use node_sql_catalog::session::table_locks::MetadataLockSet;
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::SqlResult;
+use node_sql_catalog::plan::Ddl;
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlResult, WarningLevel};
+use node_sql_types::schema::TableName;
 
 use super::Session;
 use super::ddl_locks::parent_name;
@@ -56,7 +55,9 @@ impl Session {
         let waits = instance.variables.has_cluster_row_locks() || instance.variables.is_binary_log_open();
         // Under LOCK TABLES, the session already has its tables locked on all instances.
         let is_needed = waits && !self.explicit_locks.has_table_locks();
-        let Some(cluster) = instance.cluster_locks.get().filter(|_| is_needed) else { return Ok(None) };
+        let Some(cluster) = instance.coordination.cluster_locks.get().filter(|_| is_needed) else {
+            return Ok(None);
+        };
         let targets = list_targets()?;
         if targets.is_empty() {
             return Ok(None);
@@ -101,7 +102,7 @@ impl Session {
             is_needed = true;
             related.extend(table.foreign_keys.iter().map(parent_name));
             let children = view.referencing_foreign_keys(&table)?;
-            related.extend(children.iter().map(|child| TableName::from_table(&child.table)));
+            related.extend(children.iter().map(|child| child.table.table_name()));
         }
         let all = related
             .into_iter()

@@ -7,10 +7,12 @@
 use std::sync::Arc;
 
 use node_schema_change::RunningChange;
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::plan::{CreateTableSelect, Insert, InsertSource, Statement, TableName};
+use node_sql_catalog::plan::{CreateTableSelect, Insert, InsertSource, Statement};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
+use node_tables::definition::TableDef;
 
 use super::Session;
 use crate::binary_log::LoggedDdl;
@@ -35,7 +37,11 @@ impl Session {
     pub(super) fn register_unfilled_table(&self, table: &TableDef) -> CreateTableSelectGuard {
         let (instance, name) = (self.context.instance.clone(), (table.database.clone(), table.name.clone()));
         instance.tables_being_filled.lock().insert(name.clone());
-        CreateTableSelectGuard { change: Arc::new(RunningChange::new(&instance)), instance, name }
+        CreateTableSelectGuard {
+            change: Arc::new(RunningChange::new(&instance.coordination)),
+            instance,
+            name,
+        }
     }
 
     /// Inserts the selected rows into the new table. The table is dropped if that fails. `permanent` is `None` for

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use node_sql_catalog::catalog::{Catalog, ForeignKey, TableState};
-use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
-use node_sql_catalog::session::cluster_locks::{ClusterTableLock, SessionClusterLocks};
-use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_coordination::cluster_locks::{ClusterTableLock, SessionClusterLocks};
+use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::Ddl;
+use node_sql_parser::ast::AlterAction;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{ForeignKey, TableName};
+use node_tables::definition::TableState;
 
 use super::Session;
 use super::locks::ddl_targets;
@@ -59,7 +62,7 @@ impl Session {
         }
         let mut queued = None;
         let is_ordered = cluster.is_some() || self.explicit_locks.has_table_locks();
-        if let Some(locks) = self.context.instance.cluster_locks.get().filter(|_| !is_ordered) {
+        if let Some(locks) = self.context.instance.coordination.cluster_locks.get().filter(|_| !is_ordered) {
             let tables = modes
                 .keys()
                 .map(|name| Ok((*name, self.changing_table_id(*name)?.is_some())))
@@ -84,7 +87,7 @@ impl Session {
         let (mut all, view) = (ddl_targets(ddl), self.schema_view());
         match ddl {
             Ddl::DropDatabase { name, .. } => {
-                all.extend(view.tables(name)?.iter().map(|table| TableName::from_table(table)));
+                all.extend(view.tables(name)?.iter().map(|table| table.table_name()));
                 let filling = self.context.instance.tables_being_filled.lock().clone();
                 let own = filling.into_iter().filter(|(database, _)| database == name);
                 all.extend(own.map(|(database, table)| TableName { database, table }));
@@ -92,7 +95,7 @@ impl Session {
             Ddl::DropTrigger { database, name, .. } => {
                 let mut tables = view.tables(database)?;
                 tables.retain(|table| table.triggers.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
-                all.extend(tables.iter().map(|table| TableName::from_table(table)));
+                all.extend(tables.iter().map(|table| table.table_name()));
             }
             // Applications run CREATE TABLE IF NOT EXISTS while others use the table.
             Ddl::CreateTable { select: None, .. } | Ddl::CreateTableLike { .. } => {
@@ -119,7 +122,7 @@ impl Session {
             let Some(table) = view.permanent_table(&name.database, &name.table)? else { continue };
             for child in view.referencing_foreign_keys(&table)?.iter() {
                 if renames_table || renames_any_column(actions, &child.key().parent_columns) {
-                    children.push(TableName::from_table(&child.table));
+                    children.push(child.table.table_name());
                 }
             }
         }

@@ -3,18 +3,20 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::plan::{Ddl, EventChange, EventSpec, Query, ScheduleSpec};
-use node_sql_catalog::schema::event_schedule::{EventDef, Schedule};
-use node_sql_catalog::storage::row_store::RowStore;
+use node_sql_catalog::plan::{Ddl, EventChange, Query, ScheduleSpec};
+use node_sql_catalog::schema::event_schedule::EventDef;
+use node_sql_parser::ast::EventSpec;
 use node_sql_parser::parse_program;
 use node_sql_parser::program_rules::ProgramKind;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::parse_interval;
 use node_sql_types::literals::quote_string;
+use node_sql_types::schema::programs::Schedule;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::parse_datetime;
+use node_store_api::row_store::RowStore;
 
 use super::call::DiscardSink;
 use super::{ResultSink, Session, SessionManager};

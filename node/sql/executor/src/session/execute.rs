@@ -4,22 +4,19 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Instant;
 
+use node_coordination::table_locks::MetadataLockMode;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::WarningLevel;
-
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
-    AssignmentTarget, Delete, ExplainFormat, ExplainStatement, GetDiagnostics, HandlerStatement,
-    InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update, is_diagnostic,
+    AssignmentTarget, Delete, ExplainStatement, GetDiagnostics, InsertSource, Query, Statement,
+    TableReference, Update, is_diagnostic,
 };
-use node_sql_catalog::session::table_locks::MetadataLockMode;
-use node_sql_catalog::session::xa::XaStatement;
-use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
-use node_sql_catalog::storage::row_store::{ReadFreshness, ReadMode};
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::ast::{ExplainFormat, HandlerStatement, RoleSelection, Show, XaStatement};
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError, SqlResult, WarningLevel};
 use node_sql_types::types::Value;
+use node_store_api::row_store::{ReadFreshness, ReadMode};
+use node_tables::catalog_rows::{definition_key, matches_table_version};
 
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;

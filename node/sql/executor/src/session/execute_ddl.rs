@@ -2,14 +2,16 @@
 
 use std::cell::RefCell;
 
-use node_sql_catalog::accounts::{Grant, GrantLevel, Privileges};
-use node_sql_catalog::catalog::{Catalog, Routine};
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, Statement, TableName};
-use node_sql_catalog::storage::catalog_rows::table_version_stamp;
-use node_sql_catalog::storage::row_store::{LockWait, TxnOptions};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::{Ddl, Statement};
 use node_sql_frontend::is_committing_ddl;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::ast::{AccountChange, AlterAction};
+use node_sql_types::accounts::{Grant, GrantLevel, Privileges};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::Routine;
+use node_store_api::row_store::{LockWait, TxnOptions};
+use node_tables::catalog_rows::table_version_stamp;
 
 use super::locks::ddl_targets;
 use super::{ResultSink, Session};

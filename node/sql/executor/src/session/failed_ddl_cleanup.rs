@@ -62,7 +62,7 @@ impl Session {
     pub(super) fn schedule_failed_ddl_cleanup(&self, tables: &[u32]) {
         // A single-master writer needs no thread, because its next write to the table rolls the change back.
         if tables.is_empty()
-            || self.context.instance.cluster_locks.get().is_none()
+            || self.context.instance.coordination.cluster_locks.get().is_none()
             || !self.background.failed_ddl_cleanup.enqueue(tables)
         {
             return;

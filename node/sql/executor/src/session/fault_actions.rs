@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use node_sql_catalog::fault_injection::InjectedFault;
-use node_sql_catalog::fault_injection::rules::{FaultAction, FaultTiming, StoredRule};
-use node_sql_catalog::fault_injection::trace::TraceEvent;
+use node_fault_rules::rules::StoredRule;
+use node_fault_rules::trace::TraceEvent;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::{FaultAction, FaultTiming, InjectedFault};
 
 use super::Session;
 

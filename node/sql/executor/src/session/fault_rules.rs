@@ -2,15 +2,16 @@
 
 use std::sync::atomic::Ordering;
 
+use node_fault_rules::rules::{StoredRule, normalized_statement};
+use node_fault_rules::trace::{self, TraceEvent, TracedWrite};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::fault_injection::rules::{
-    FaultAction, FaultEvent, FaultTiming, StoredRule, normalized_statement,
-};
-use node_sql_catalog::fault_injection::trace::{self, TraceEvent, TracedWrite};
-use node_sql_catalog::plan::{Statement, TableName, Transaction};
+use node_sql_catalog::plan::Statement;
+use node_sql_parser::ast::Transaction;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::{FaultAction, FaultEvent, FaultTiming};
 use node_sql_types::like::like_matches;
+use node_sql_types::schema::TableName;
 
 use super::Session;
 use super::plan_cache::CachedPlan;

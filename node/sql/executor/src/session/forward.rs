@@ -5,16 +5,16 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::context::{SessionState, Warning, WarningLevel};
-use node_sql_catalog::plan::{Ddl, Query, SetItem, Statement, Transaction, VariableScope};
+use node_sql_catalog::context::{SessionState, Warning};
+use node_sql_catalog::plan::{Ddl, Query, SetItem, Statement};
 use node_sql_catalog::session::forwarding::{
     ForwardRequestError, ForwardedSession, WriteForwarder, WriteForwardingEndpoint,
 };
 use node_sql_catalog::session::user_variable_type::UserVariableType;
-use node_sql_catalog::session::xa::XaStatement;
-use node_sql_catalog::storage::row_store::{ReadFreshness, StoreError, TxnOptions};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::ast::{Transaction, VariableScope, XaStatement};
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::types::{ColumnMeta, Value};
+use node_store_api::row_store::{ReadFreshness, StoreError, TxnOptions};
 
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::fault_injection::{InjectedFault, trace};
-use node_sql_catalog::plan::{Show, Statement};
-use node_sql_catalog::storage::row_store::ReadFreshness;
+use node_fault_rules::trace;
+use node_sql_catalog::plan::Statement;
+use node_sql_parser::ast::Show;
 use node_sql_types::error::SqlResult;
+use node_sql_types::faults::InjectedFault;
+use node_store_api::row_store::ReadFreshness;
 
 use super::Session;
 use super::cluster_ddl_locks::ER_GET_ERRNO;

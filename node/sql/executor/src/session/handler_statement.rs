@@ -3,11 +3,13 @@
 //! Each READ is a separate query for the rows after the last one returned, which is identified by its index
 //! key and primary key.
 
-use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_catalog::plan::{HandlerPosition, HandlerRead, HandlerStatement, Statement};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::Statement;
+use node_sql_parser::ast::{HandlerPosition, HandlerRead, HandlerStatement};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
 use node_sql_types::types::Value;
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{ResultSink, Session};
 use crate::connection::BindValues;

@@ -1,12 +1,14 @@
 //! ANALYZE TABLE ... UPDATE HISTOGRAM. The planner does not use histograms; they exist because tools display
 //! them and dumps recreate them.
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::plan::{HistogramUpdate, Query, Show, TableName};
+use node_sql_catalog::plan::{HistogramUpdate, Query};
 use node_sql_functions::base64;
+use node_sql_parser::ast::Show;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::TableName;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::{ColumnType, Value};
+use node_tables::definition::TableDef;
 
 use super::{ResultSink, Session};
 use crate::connection::BindValues;

@@ -1,8 +1,7 @@
 //! Chooses the isolation level at which a transaction runs, and warns if it is weaker than requested.
 
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::SqlError;
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError};
+use node_sql_types::isolation::IsolationLevel;
 
 use super::Session;
 

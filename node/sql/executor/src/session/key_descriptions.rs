@@ -1,10 +1,12 @@
 //! Describes stored keys for people, for example in the list of write conflicts.
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_catalog::storage::encoding::{decode_row, index_prefix};
-use node_sql_catalog::storage::row_store::Key;
+use node_sql_catalog::catalog::Catalog;
 use node_sql_types::error::SqlResult;
+use node_store_api::keys::index_prefix;
+use node_store_api::row_store::Key;
+use node_tables::definition::{IndexDef, TableDef};
+use node_tables::encoding::decode_row;
 
 use super::SessionManager;
 

@@ -1,9 +1,9 @@
 //! The KILL statement and its privilege checks.
 
-use node_sql_catalog::accounts::Privileges;
+use node_coordination::cluster_locks::{KillOutcome, KillRequest};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::session::cluster_locks::{KillOutcome, KillRequest};
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{Session, SessionManager};
@@ -69,13 +69,15 @@ impl Session {
     /// Executes KILL. In multi-master mode, the connection may belong to any instance.
     pub(super) fn kill(&self, id: u64, closes_connection: bool) -> SqlResult<()> {
         let (request, instance) = (self.kill_request(id, closes_connection), &self.context.instance);
-        let outcome =
-            match (kill_locally(&request, instance, &self.schema_view()), instance.cluster_locks.get()) {
-                (KillOutcome::UnknownConnection, Some(cluster)) => {
-                    cluster.forward_kill(request, &self.interrupt.kill.flag())?
-                }
-                (outcome, _) => outcome,
-            };
+        let outcome = match (
+            kill_locally(&request, instance, &self.schema_view()),
+            instance.coordination.cluster_locks.get(),
+        ) {
+            (KillOutcome::UnknownConnection, Some(cluster)) => {
+                cluster.forward_kill(request, &self.interrupt.kill.flag())?
+            }
+            (outcome, _) => outcome,
+        };
         match outcome {
             KillOutcome::Killed => Ok(()),
             KillOutcome::Denied => Err(SqlError::new(1095, format!("You are not owner of thread {id}"))),

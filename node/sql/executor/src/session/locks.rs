@@ -1,20 +1,22 @@
 //! Explicit locks: LOCK TABLES, FLUSH TABLES WITH READ LOCK and LOCK INSTANCE FOR BACKUP.
 //!
-//! In multi-master mode, the first two hold across instances ([`node_sql_catalog::session::cluster_locks`]).
+//! In multi-master mode, the first two hold across instances ([`node_coordination::cluster_locks`]).
 //! Otherwise they apply only among the sessions of one instance. A lock on a replica cannot block the writer,
 //! so a session with read locks there reads from a single snapshot until it unlocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{AlterAction, Ddl, LockStatement, LockedTable, Statement, TableName};
-use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
-use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_coordination::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
+use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::{Ddl, Statement};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::ast::{AlterAction, LockStatement, LockedTable};
+use node_sql_types::accounts::Privileges;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::TableName;
+use node_tables::definition::TableDef;
 
 use super::Session;
 use super::plan_cache::PlanCache;
@@ -106,7 +108,7 @@ impl Session {
     }
 
     fn acquire_global_read_lock(&mut self) -> SqlResult<()> {
-        let local = match self.context.instance.cluster_locks.get() {
+        let local = match self.context.instance.coordination.cluster_locks.get() {
             Some(cluster) => {
                 cluster.require_support("FLUSH TABLES WITH READ LOCK")?;
                 let mut local = self.engine.acquire_explicit_locks(&[])?;
@@ -130,7 +132,7 @@ impl Session {
         // Under the session's own global read lock, other instances already cannot write. Queueing behind a
         // WRITE request that waits for the global read lock would deadlock.
         let is_needed = !lock_set.modes.is_empty() && self.explicit_locks.cluster_changes.is_none();
-        if let Some(cluster) = self.context.instance.cluster_locks.get().filter(|_| is_needed) {
+        if let Some(cluster) = self.context.instance.coordination.cluster_locks.get().filter(|_| is_needed) {
             if cluster.is_supported()? {
                 let targets = lock_set.modes.iter().map(|((database, table), mode)| TableLockTarget {
                     database: database.clone(),
@@ -333,7 +335,8 @@ impl Session {
     /// Under LOCK TABLES, locks the new names of renamed tables on the other instances.
     pub(super) fn lock_new_names_in_cluster(&mut self, ddl: &Ddl) -> SqlResult<()> {
         let is_locked = !self.explicit_locks.cluster_tables.is_empty();
-        let Some(cluster) = self.context.instance.cluster_locks.get().filter(|_| is_locked) else {
+        let Some(cluster) = self.context.instance.coordination.cluster_locks.get().filter(|_| is_locked)
+        else {
             return Ok(());
         };
         if !matches!(ddl, Ddl::Rename(_) | Ddl::Alter { .. }) {

@@ -8,22 +8,21 @@ use node_locks::Mutex;
 use node_sql_catalog::accounts::{Account, Accounts};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState, StatementState};
-use node_sql_catalog::name_case::VolumeSettings;
 use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
-use node_sql_catalog::storage::row_store::RowStore;
 use node_sql_types::error::{SqlError, SqlResult};
-
-use super::fault_rules::SessionFaults;
-use super::transactions::TransactionState;
-use crate::connection::QueryEngine;
-use crate::schema::SchemaCache;
-use crate::virtual_table::SystemTableProvider;
+use node_sql_types::name_case::VolumeSettings;
+use node_store_api::row_store::RowStore;
 
 use super::background_tasks::BackgroundTasks;
+use super::fault_rules::SessionFaults;
 use super::locks::ExplicitLocks;
 use super::plan_cache::PlanCache;
 use super::store::SessionStore;
+use super::transactions::TransactionState;
 use super::{Session, SessionInterrupt, now_micros};
+use crate::connection::QueryEngine;
+use crate::schema::SchemaCache;
+use crate::virtual_table::SystemTableProvider;
 
 /// Opens sessions and holds the state that all sessions of an instance share.
 pub struct SessionManager {
@@ -105,17 +104,17 @@ impl SessionManager {
     /// Marks a table as having a schema change in progress on this instance.
     #[cfg(test)]
     pub(crate) fn simulate_schema_change(&self, table: u32) {
-        self.instance.running_schema_changes.lock().insert((table, 0));
+        self.instance.coordination.running_schema_changes.lock().insert((table, 0));
     }
     /// Returns the number of sessions waiting for a metadata lock.
     #[cfg(test)]
     pub(crate) fn metadata_lock_waiters(&self) -> usize {
-        self.instance.table_locks.wait_states().len()
+        self.instance.coordination.table_locks.wait_states().len()
     }
     /// Returns the wait state of a connection, if it is waiting for a metadata lock.
     #[cfg(test)]
     pub(crate) fn wait_state(&self, connection: u64) -> Option<&'static str> {
-        self.instance.table_locks.wait_states().get(&connection).copied()
+        self.instance.coordination.table_locks.wait_states().get(&connection).copied()
     }
     /// Opens an internal session with all privileges.
     pub fn open_internal(&self) -> SqlResult<Session> {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use node_locks::Mutex;
-use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::SessionState;
 use node_sql_catalog::parameters::ParameterBinding;
 use node_sql_catalog::performance_schema::Digest;
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::status::StatusCounter;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::sql_mode::SqlMode;
 
 /// Maximum number of cached plans, and maximum length of a cached text. Long texts contain literal values and

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{EffectivePrivileges, Privileges};
+use node_sql_catalog::accounts::EffectivePrivileges;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::ProcessInfo;
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;

@@ -11,10 +11,10 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::KillSignal;
-use node_sql_catalog::plan::TableName;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::TableName;
+use node_tables::definition::TableDef;
 
 use super::{Session, SessionManager};
 use crate::ddl::{TableSurvey, stored_name};

@@ -1,9 +1,11 @@
 //! The SET statement: system variables, user variables, character sets and transaction characteristics. Also
 //! the settings that apply when a client connects.
 
-use node_sql_catalog::plan::{IsolationLevel, SetItem, SetValue, VariableScope};
+use node_sql_catalog::plan::{SetItem, SetValue};
 use node_sql_catalog::variables::AssignedValue;
+use node_sql_parser::ast::VariableScope;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::types::Value;
 
 use super::{ResultSink, Session};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode};
 use node_locks::memory_budget;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::session::retry::RetryBudget;
-use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode};
 use node_sql_catalog::status::StatusCounter;
 use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
 use node_sql_parser::lexer::unexpected_parameter_error;
@@ -216,7 +216,7 @@ impl Session {
         let (timeout, kill) = (self.metadata_lock_timeout(), self.context.session.lock().kill.clone());
         let instance = self.context.instance.clone();
         let connection = self.context.session.lock().connection_id;
-        let _waits = instance.table_locks.register_ddl_wait(connection);
+        let _waits = instance.coordination.table_locks.register_ddl_wait(connection);
         let begin = Instant::now();
         let mut pause = Duration::from_millis(2);
         while !self.with_ddl_executor(|executor| executor.try_make_writable(table))? {

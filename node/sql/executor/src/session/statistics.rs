@@ -7,9 +7,9 @@ use std::time::Duration;
 use node_locks::Mutex;
 use node_sql_catalog::context::KillSignal;
 use node_sql_catalog::schema::stored_statistics::{MIN_STORED_ROWS, StoredStatistics};
-use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
-use node_sql_catalog::storage::row_store::{ReadMode, TxnOptions};
 use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{ReadMode, TxnOptions};
+use node_tables::catalog_rows::{definition_key, matches_table_version};
 
 use super::{Session, SessionManager};
 

@@ -15,14 +15,14 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bytes::Bytes;
 use node_locks::Mutex;
-use node_sql_catalog::storage::catalog_rows::{
-    CatalogRowOwner, KeysPendingDeletion, catalog_row_owner, decode, pending_deletions_range,
-};
-use node_sql_catalog::storage::encoding::{index_range, table_range};
-use node_sql_catalog::storage::row_store::{
+use node_sql_types::error::SqlResult;
+use node_store_api::keys::{index_range, table_range};
+use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, Key, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
 };
-use node_sql_types::error::SqlResult;
+use node_tables::catalog_rows::{
+    CatalogRowOwner, KeysPendingDeletion, catalog_row_owner, decode, pending_deletions_range,
+};
 
 use local_rows::LocalRows;
 use txn::SessionTxn;

@@ -7,9 +7,10 @@
 //! Creating or dropping one does not commit. The open transaction may have written to a dropped table, so the
 //! table is removed only after that transaction ends.
 
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{AlterAction, Ddl, Statement, TableName};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_catalog::plan::{Ddl, Statement};
+use node_sql_parser::ast::AlterAction;
+use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::schema::TableName;
 
 use super::Session;
 use crate::session::plan_cache::PlanCache;

@@ -1,10 +1,10 @@
 //! Executes transaction control statements: BEGIN, COMMIT, ROLLBACK, savepoints and SET TRANSACTION.
 
-use node_sql_catalog::plan::{IsolationLevel, Transaction};
 use node_sql_catalog::session::xa::XaBranch;
-use node_sql_catalog::storage::row_store::Savepoint;
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_parser::ast::Transaction;
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError, SqlResult};
+use node_sql_types::isolation::IsolationLevel;
+use node_store_api::row_store::Savepoint;
 use serde::{Deserialize, Serialize};
 
 use super::Session;

@@ -1,14 +1,15 @@
 //! XA transactions. A branch belongs to its session until it is prepared; after that the row store holds it,
 //! and any session can commit or roll it back.
 
-use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::session::xa::{
-    XaBranch, XaStartMode, XaState, XaStatement, Xid, rolled_back_error, unknown_xid_error, wrong_state_error,
+    XaBranch, XaState, rolled_back_error, unknown_xid_error, wrong_state_error,
 };
-use node_sql_catalog::storage::row_store::TxnOptions;
+use node_sql_parser::ast::{XaStartMode, XaStatement, Xid};
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_store_api::row_store::TxnOptions;
 
 use super::{ResultSink, Session};
 

@@ -5,9 +5,9 @@
 //! file.
 
 use bytes::{Buf, BufMut, Bytes};
-use node_sql_catalog::storage::row_store::Key;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
+use node_store_api::row_store::Key;
 
 use super::TemporaryFile;
 

@@ -12,16 +12,17 @@ mod stored_programs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use node_coordination::ClusterHost;
 use node_core::liveness::InstanceHealth;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::{InstanceState, ProcessInfo, ReplicaHostStatus, SessionHost};
-use node_sql_catalog::fault_injection::InjectedFault;
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
-use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::InjectedFault;
 use node_sql_types::types::{ColumnMeta, Value};
+use node_tables::format_versions::MAX_SUPPORTED;
 
 use crate::session::{ResultSink, Session, SessionManager, StatementCompletion};
 use crate::testing::MemoryStore;
@@ -30,12 +31,9 @@ use crate::testing::MemoryStore;
 /// other instances read.
 struct SingleWriterHost(u64, u8);
 
-impl SessionHost for SingleWriterHost {
+impl ClusterHost for SingleWriterHost {
     fn server_id(&self) -> String {
         "shop-0".to_owned()
-    }
-    fn multi_master(&self) -> bool {
-        false
     }
     fn writer_term(&self) -> u64 {
         self.0
@@ -46,14 +44,20 @@ impl SessionHost for SingleWriterHost {
     fn all_instances_support_format(&self, form: u8) -> SqlResult<bool> {
         Ok(form <= self.1)
     }
+    fn kill(&self, _id: u64, _connection: bool) -> bool {
+        false
+    }
+}
+
+impl SessionHost for SingleWriterHost {
+    fn multi_master(&self) -> bool {
+        false
+    }
     fn processes(&self) -> Vec<ProcessInfo> {
         Vec::new()
     }
     fn replicas(&self) -> Vec<ReplicaHostStatus> {
         Vec::new()
-    }
-    fn kill(&self, _id: u64, _connection: bool) -> bool {
-        false
     }
     fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
         match fault {

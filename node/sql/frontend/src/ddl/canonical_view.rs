@@ -1,9 +1,9 @@
 //! Prints a view's query in the canonical form that MySQL uses in SHOW CREATE VIEW.
 
-use node_sql_functions::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_parser::ast::{
-    Expr, ExprKind, FrameBound, FunctionCall, IndexHint, JoinCondition, JoinKind, OrderItem, Query,
-    QueryBody, Select, SelectListItem, SetOp, TableRef, Window,
+    Expr, ExprKind, FrameBound, FunctionCall, IndexHint, JoinCondition, JoinKind, JsonTableColumn,
+    JsonTableFallback, JsonTableSpec, OrderItem, Query, QueryBody, Select, SelectListItem, SetOp, TableRef,
+    Window,
 };
 use node_sql_parser::identifiers::contains_ignore_case;
 use node_sql_parser::parse;

@@ -2,8 +2,6 @@
 
 use std::collections::{HashMap, HashSet};
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
-use node_sql_catalog::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
 use node_sql_parser::ast::{ColumnSpec, WrittenDefault};
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_name, contains_ignore_case};
@@ -12,9 +10,11 @@ use node_sql_types::charset::{Charset, decode_exactly};
 use node_sql_types::collation::{Collation, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::lower_hex;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::temporal::is_zero_date;
 use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags};
+use node_tables::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
 
 use crate::binder::Binder;
 

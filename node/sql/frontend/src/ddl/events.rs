@@ -1,10 +1,10 @@
 //! Binding of CREATE EVENT and ALTER EVENT.
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::plan::{self, EventChange, EventSpec, ScheduleSpec};
-use node_sql_parser::ast::EventSchedule;
+use node_sql_catalog::plan::{self, EventChange, ScheduleSpec};
+use node_sql_parser::ast::{EventSchedule, EventSpec};
 use node_sql_parser::parse_program;
 use node_sql_parser::program_rules::ProgramKind;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::SqlResult;
 
 use crate::binder::Binder;

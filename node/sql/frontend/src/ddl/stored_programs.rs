@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{ColumnDef, Routine, RoutineParameter, TableDef, Trigger, TriggerEvent};
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
+use node_sql_catalog::schema::stored_program::CompiledRoutine;
 use node_sql_parser::parse_program;
 use node_sql_parser::program_rules::ProgramKind;
+use node_sql_parser::stored_program::StoredProgram;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ColumnDef;
+use node_sql_types::schema::programs::{Routine, RoutineParameter, Trigger, TriggerEvent};
 use node_sql_types::sql_mode::SqlMode;
+use node_tables::definition::TableDef;
 
 /// Parses and validates the body of a stored procedure or function.
 pub fn compile_routine(routine: Routine, version: EngineVersion) -> SqlResult<CompiledRoutine> {
@@ -60,6 +62,6 @@ pub fn compile_trigger(
         Some(&trigger.creation_context),
     )?;
     let (definer, trigger_table) =
-        (Some(AccountName::from_definer(&trigger.definer)), Some(TableName::from_table(table)));
+        (Some(AccountName::from_definer(&trigger.definer)), Some(table.table_name()));
     Ok(StoredProgram { definer, trigger_table, ..program })
 }

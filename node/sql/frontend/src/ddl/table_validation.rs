@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{CheckConstraint, ColumnDef, ColumnDefault, TableDef};
 use node_sql_parser::ast::ExprKind;
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_parser::parse_expression_text;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::{CheckConstraint, ColumnDef, ColumnDefault};
 use node_sql_types::types::{ColumnType, LobKind};
+use node_tables::definition::TableDef;
 
 use crate::expression::functions::{is_boolean_expr, is_volatile};
 use crate::scope::qualified_name;

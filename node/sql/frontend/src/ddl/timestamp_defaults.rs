@@ -4,10 +4,11 @@
 //! table's first TIMESTAMP column and has no ON UPDATE clause, it gets DEFAULT CURRENT_TIMESTAMP and ON UPDATE
 //! CURRENT_TIMESTAMP. Otherwise it defaults to the zero date.
 
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::plan::{AlterAction, ColumnPosition};
+use node_sql_parser::ast::{AlterAction, ColumnPosition};
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::ColumnType;
+use node_tables::definition::TableDef;
 
 use crate::binder::Binder;
 

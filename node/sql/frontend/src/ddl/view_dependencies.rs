@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use node_sql_catalog::catalog::View;
 use node_sql_parser::ast::{
     Expr, ExprKind, FunctionCall, JoinCondition, OrderItem, Query, QueryBody, Select, Statement, TableRef,
     Window,
@@ -10,6 +9,7 @@ use node_sql_parser::ast::{
 use node_sql_parser::parse_view;
 use node_sql_parser::stack_guard;
 use node_sql_types::error::SqlResult;
+use node_sql_types::schema::programs::View;
 
 use crate::expression::functions::is_builtin;
 

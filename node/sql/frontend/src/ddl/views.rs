@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_parser::stack_guard;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ColumnDef;
+use node_tables::definition::TableDef;
 
 use super::columns::apply_column_names;
 use crate::TranslateContext;

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::column_conversion::{implicit_default, u64_from_be_bytes};
 use node_sql_functions::json_conversion_kind;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
+use node_sql_types::literals::u64_from_be_bytes;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnType, Value};
+use node_tables::column_conversion::implicit_default;
+use node_tables::definition::TableDef;
 
 use super::super::binder::Binder;
 use super::super::sql::{Sql, quote_text, sql};

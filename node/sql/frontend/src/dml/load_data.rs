@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::{BindParameterSource, InsertRow, InsertValue};
 use node_sql_parser::ast::{IntoTarget, LoadDataSource};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_tables::definition::TableDef;
 
 use crate::binder::Binder;
 use crate::expression::typed_expr::TypedExpr;

@@ -1,8 +1,8 @@
 //! Binding of single-table and multi-table UPDATE.
 
-use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{Statement, Update, UpdateTarget};
 use node_sql_parser::ast::{Assignment, Expr, ExprKind, RowSelectionClauses, TableRef};
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnMeta;
 

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::{BindParameterSource, OnDuplicateKeyUpdate};
 use node_sql_parser::ast::{
     Assignment, Expr, ExprKind, InsertStatement, InsertValues, QueryBody, SelectListItem,
 };
+use node_sql_types::accounts::Privileges;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType};
+use node_tables::definition::TableDef;
 
 use crate::binder::Binder;
 use crate::expression::aggregates::has_aggregate;

@@ -3,9 +3,9 @@
 //! A value can be rendered in SQLite SQL in several forms: as displayed, unrounded, as a string, bytes,
 //! number, date or time, or as a given column type. Each consumer requests the form that MySQL would read.
 
-use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::charset::Charset;
+use node_sql_types::literals::u64_from_be_bytes;
 use node_sql_types::numeric_order::parse_leading_double;
 use node_sql_types::types::{ColumnType, INVALID_ENUM_MARKER, Value};
 

@@ -1,10 +1,10 @@
 //! Binding of full-text searches (MATCH … AGAINST).
 
-use node_sql_catalog::catalog::IndexDef;
-use node_sql_catalog::schema::fulltext::{FulltextSearch, FulltextSearchMode};
-use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Select};
+use node_sql_catalog::schema::fulltext_search::FulltextSearch;
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FulltextSearchMode, Select};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
+use node_tables::definition::IndexDef;
 
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;

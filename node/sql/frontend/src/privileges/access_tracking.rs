@@ -8,12 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::catalog::{ParameterMode, TableDef};
 use node_sql_catalog::context::SessionState;
-use node_sql_catalog::plan::{AssignmentTarget, SetItem, Statement, TableName};
+use node_sql_catalog::plan::{AssignmentTarget, SetItem, Statement};
 use node_sql_parser::ast::Select;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::ParameterMode;
+use node_tables::definition::TableDef;
 
 use super::Principal;
 use crate::binder::Binder;

@@ -2,10 +2,9 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use node_sql_catalog::accounts::builtin::is_aurora_role;
-use node_sql_catalog::accounts::{AccountName, Grant, GrantLevel, Privileges};
-use node_sql_catalog::plan::{AccountChange, AccountSpec};
-use node_sql_parser::ast::QualifiedName;
+use node_sql_parser::ast::{AccountChange, AccountSpec, QualifiedName};
 use node_sql_parser::identifiers::canonical_database;
+use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Principal;

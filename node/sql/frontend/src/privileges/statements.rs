@@ -6,15 +6,15 @@
 //! here.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::plan::{
-    AlterAction, BinaryLogChange, Ddl, EventSpec, HandlerStatement, LockStatement, PartitionChange, SetItem,
-    Show, ShowBinaryLog, Statement, TableName, Transaction,
+use node_sql_catalog::plan::{BinaryLogChange, Ddl, SetItem, Statement};
+use node_sql_parser::ast::{
+    AlterAction, AlterItem, EventSpec, HandlerStatement, LockStatement, PartitionChange, QualifiedName, Show,
+    ShowBinaryLog, ShowKind, Statement as Ast, Transaction, XaStatement,
 };
-use node_sql_catalog::session::xa::XaStatement;
-use node_sql_parser::ast::{AlterItem, QualifiedName, ShowKind, Statement as Ast};
 use node_sql_parser::identifiers::canonical_database;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
 
 use super::variables::{SET_GLOBAL, privileges_required_to_set};
 use super::{Principal, canonical_table_name};
@@ -63,8 +63,8 @@ impl Binder<'_> {
             Ast::PurgeLogsBefore(_) => principal()?.require_global(BinaryLogChange::PURGE_PRIVILEGES),
             // Only the binder can tell system variables from local variables; see `authorize_resolved`.
             Ast::Set(_) => Ok(()),
-            // A plan that the parser built directly is checked by `authorize_parser_built_plan`.
-            Ast::Preplanned(_) => Ok(()),
+            // A plan that the parser built directly is checked by `authorize_command_plan`.
+            Ast::Command(_) => Ok(()),
             Ast::Grant { routine, on, .. } => self.check_grant_target_visible(*routine, on),
             Ast::Explain { statement, .. } => self.authorize(statement),
             Ast::Restricted { required: required_sets, statement } => {
@@ -157,7 +157,7 @@ impl Binder<'_> {
     }
 
     /// Checks a plan built by the parser, after the default database has been filled in.
-    pub(crate) fn authorize_parser_built_plan(&self, statement: &Statement) -> SqlResult<()> {
+    pub(crate) fn authorize_command_plan(&self, statement: &Statement) -> SqlResult<()> {
         let principal = || self.current_principal();
         match statement {
             Statement::Ddl(ddl) => self.authorize_ddl(&principal()?, ddl),
@@ -476,6 +476,6 @@ impl Binder<'_> {
     fn find_trigger_table(&self, database: &str, name: &str) -> SqlResult<Option<TableName>> {
         let tables = self.ctx.catalog.all_tables(database)?;
         let found = tables.iter().find(|table| table.triggers.iter().any(|trigger| trigger.name == name));
-        Ok(found.map(|table| TableName::from_table(table)))
+        Ok(found.map(|table| table.table_name()))
     }
 }

@@ -1,7 +1,7 @@
 //! The privileges that SET requires.
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::plan::VariableScope;
+use node_sql_parser::ast::VariableScope;
+use node_sql_types::accounts::Privileges;
 
 /// The privileges that allow SET GLOBAL; any one is enough.
 pub(super) const SET_GLOBAL: Privileges = Privileges::SUPER.union(Privileges::SYSTEM_VARIABLES_ADMIN);

@@ -1,11 +1,11 @@
 //! Binding of WITH clauses, including recursive common table expressions.
 
-use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::name_case::fold_name;
 use node_sql_parser::ast::{
     Cte, JoinKind, QualifiedName, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::name_case::fold_name;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnMeta, ColumnType, flags};
 
 use super::select::{

@@ -3,18 +3,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{IndexDef, TableDef, View};
 use node_sql_catalog::plan::{ExplainTable, TableAccess};
-use node_sql_functions::JsonTableSpec;
+use node_sql_catalog::schema::partitions::predicate_for_names;
 use node_sql_parser::ast::{
-    BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, LockWaitPolicy, LockingClause,
-    QualifiedName, Query, QueryBody, Select, SelectListItem, Statement, TableRef, TableRefId,
+    BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, JsonTableSpec, LockWaitPolicy,
+    LockingClause, QualifiedName, Query, QueryBody, Select, SelectListItem, Statement, TableRef, TableRefId,
 };
 use node_sql_parser::{parse_expression_text, parse_view};
+use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::programs::View;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::select::{BoundQuery, SelectOptions};
 use crate::binder::{Binder, TargetTable};
@@ -308,7 +309,7 @@ impl Binder<'_> {
         else {
             return Ok(sql.clone());
         };
-        let condition = all.predicate_for_names(table, partitions)?;
+        let condition = predicate_for_names(all, table, partitions)?;
         // Bind the partition condition with only the table's own columns in scope.
         let (scopes, locals) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.input.locals));
         let mut own = Scope::new();

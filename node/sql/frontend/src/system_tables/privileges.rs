@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use node_sql_catalog::accounts::Privileges;
+use node_sql_types::accounts::Privileges;
 
 /// The privileges required to read one system table.
 #[derive(Clone, Copy, Debug, Default)]

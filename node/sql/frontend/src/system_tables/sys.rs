@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use node_sql_catalog::catalog::{CreationCharsets, View};
+use node_sql_types::schema::programs::{CreationCharsets, View};
 
 /// The SQL template that formats a statement on one line and abbreviates it if it is long.
 const ABBREVIATED_STATEMENT: &str = "IF(CHAR_LENGTH({}) > 64, CONCAT(LEFT(REPLACE({}, '\\n', ' '), 30), ' ... ', RIGHT(REPLACE({}, '\\n', ' '), 30)), REPLACE({}, '\\n', ' '))";

@@ -1,24 +1,25 @@
 //! The syntax tree of statements other than queries.
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::catalog::{
-    CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, Routine, Trigger, ViewAlgorithm, ViewCheckOption,
+use node_sql_types::accounts::{AccountName, Privileges};
+use node_sql_types::charset::Charset;
+use node_sql_types::literals::u64_from_be_bytes;
+use node_sql_types::schema::partitions::Partitioning;
+use node_sql_types::schema::programs::{
+    CreationCharsets, EventStatus, Routine, Schedule, Trigger, ViewAlgorithm, ViewCheckOption,
 };
-use node_sql_catalog::column_conversion::u64_from_be_bytes;
-use node_sql_catalog::load_data::LoadDataFormat;
-use node_sql_catalog::plan::{
-    self, AlterAction, ColumnPosition, Ddl, DiagnosticItem, EventSpec, ExplainFormat, Show, VariableScope,
-};
-use node_sql_catalog::schema::partitions::Partitioning;
+use node_sql_types::schema::{CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, TableName};
 use node_sql_types::types::{ColumnType, StorageClass};
 
 use super::{Expr, IntoTarget, Limit, OrderItem, QualifiedName, Query, TableRef, WithClause};
+use crate::ast::{
+    AlterAction, ColumnPosition, Command, DdlCommand, ExplainFormat, IndexSpec, Show, VariableScope,
+};
 use crate::lexer::TokenKind;
 
 /// INSERT and REPLACE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InsertStatement {
-    pub kind: plan::InsertKind,
+    pub kind: InsertKind,
     /// Whether IGNORE was specified; also set for REPLACE IGNORE.
     pub ignore: bool,
     pub table: QualifiedName,
@@ -111,7 +112,7 @@ pub struct ForeignKeySpec {
 #[derive(Clone, Debug, PartialEq)]
 pub enum TableElement {
     Column(Box<ColumnSpec>),
-    Index(plan::IndexSpec),
+    Index(IndexSpec),
     Foreign(ForeignKeySpec),
     Check(CheckConstraint),
 }
@@ -136,7 +137,7 @@ pub struct CreateTable {
     pub options: TableOptions,
     pub partitioning: Option<Box<Partitioning>>,
     /// The query of CREATE TABLE … SELECT, and how duplicate keys are handled.
-    pub select: Option<(plan::InsertKind, Query)>,
+    pub select: Option<(InsertKind, Query)>,
 }
 
 /// A DEFAULT clause, whose meaning can depend on the column's type.
@@ -205,7 +206,7 @@ pub enum ShowKind {
     /// text with `?` in place of the database name, the column that LIKE filters, and the privileges required
     /// on the database.
     DatabaseQuery(Option<String>, &'static str, &'static str, Privileges),
-    /// A result that the executor computes without a query; see [`Statement::Preplanned`].
+    /// A result that the executor computes without a query.
     Computed(Show),
     /// A SHOW statement that is rewritten as a query: its text in MySQL syntax, and the column that LIKE
     /// filters.
@@ -374,20 +375,18 @@ pub enum Statement {
         /// The partitions to process; an empty list means all.
         partitions: Option<Vec<String>>,
     },
-    /// A statement plan built directly by the parser. Name resolution only fills in the session's default
-    /// database and account.
-    Preplanned(Box<plan::Statement>),
+    Command(Box<Command>),
 }
 
-impl From<plan::Statement> for Statement {
-    fn from(ready: plan::Statement) -> Self {
-        Self::Preplanned(Box::new(ready))
+impl From<Command> for Statement {
+    fn from(command: Command) -> Self {
+        Self::Command(Box::new(command))
     }
 }
 
-impl From<Ddl> for Statement {
-    fn from(ddl: Ddl) -> Self {
-        plan::Statement::Ddl(ddl).into()
+impl From<DdlCommand> for Statement {
+    fn from(ddl: DdlCommand) -> Self {
+        Command::Ddl(ddl).into()
     }
 }
 
@@ -396,4 +395,81 @@ impl From<Ddl> for Statement {
 pub enum EventSchedule {
     At(Expr),
     Every { amount: Expr, unit: String, starts: Option<Expr>, ends: Option<Expr> },
+}
+
+/// An item that GET DIAGNOSTICS can return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiagnosticItem {
+    /// The number of conditions.
+    Number,
+    RowCount,
+    SqlState,
+    Code,
+    Message,
+    /// A condition information item that SIGNAL can set, by name. It is empty by default, except that
+    /// CLASS_ORIGIN and SUBCLASS_ORIGIN are `ISO 9075` or `MySQL`, depending on the SQLSTATE.
+    ConditionItem(&'static str),
+}
+
+/// How an INSERT, INSERT IGNORE or REPLACE handles a duplicate key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InsertKind {
+    /// A duplicate is an error, or triggers ON DUPLICATE KEY UPDATE.
+    Insert,
+    /// A duplicate is skipped, and invalid values raise warnings instead of errors.
+    Ignore,
+    /// The existing row is deleted first.
+    Replace,
+}
+
+/// The file name and the FIELDS, LINES and CHARACTER SET options of LOAD DATA.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LoadDataFormat {
+    pub name: String,
+    /// The file's character set; `None` means UTF-8.
+    pub charset: Option<Charset>,
+    /// CHARACTER SET binary: the contents need not be valid UTF-8.
+    pub binary: bool,
+    pub field_terminator: Vec<u8>,
+    pub enclosure: Option<u8>,
+    pub escape: Option<u8>,
+    /// LINES STARTING BY: text before the prefix is skipped, as are lines without it.
+    pub line_prefix: Vec<u8>,
+    pub line_terminator: Vec<u8>,
+    /// IGNORE n LINES: the number of initial lines to skip.
+    pub ignore_lines: u64,
+}
+
+impl LoadDataFormat {
+    /// Creates a format with LOAD DATA's default options.
+    pub fn new(name: String, charset: Option<Charset>) -> Self {
+        Self {
+            name,
+            charset,
+            binary: false,
+            field_terminator: b"\t".to_vec(),
+            enclosure: None,
+            escape: Some(b'\\'),
+            line_prefix: Vec::new(),
+            line_terminator: b"\n".to_vec(),
+            ignore_lines: 0,
+        }
+    }
+}
+
+/// The clauses of CREATE EVENT or ALTER EVENT. `None` means unspecified.
+#[derive(Clone, Debug, Default)]
+pub struct EventSpec {
+    pub name: TableName,
+    pub definer: String,
+    pub sql_mode: String,
+    pub creation_context: CreationCharsets,
+    /// The session time zone, set once the schedule has been evaluated.
+    pub zone: String,
+    pub schedule: Option<Schedule>,
+    pub preserve: Option<bool>,
+    pub rename: Option<TableName>,
+    pub status: Option<EventStatus>,
+    pub comment: Option<String>,
+    pub body: Option<String>,
 }

@@ -1,13 +1,15 @@
 //! Parsing of account management statements, such as CREATE USER and GRANT.
 
-use node_sql_catalog::accounts::{AccountName, Credential, IAM_PLUGIN, Privileges};
-use node_sql_catalog::name_case::fold_name;
-use node_sql_catalog::plan::{AccountChange, AccountPolicyOption, AccountSpec, Ddl, RoleSelection};
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
+use node_sql_types::name_case::fold_name;
 
 use super::Parser;
-use crate::ast::{QualifiedName, Statement};
+use crate::ast::{
+    AccountChange, AccountPolicyOption, AccountSpec, DdlCommand, QualifiedName, RoleSelection, Statement,
+};
+use crate::credentials::{Credential, IAM_PLUGIN};
 use crate::lexer::TokenKind;
 
 /// Password reuse and verification options that impose no restriction, and are therefore accepted.
@@ -19,7 +21,7 @@ const DEFAULT_PASSWORD_POLICIES: &[&str] = &[
 ];
 
 fn account_statement(change: AccountChange) -> Statement {
-    Ddl::Accounts(change).into()
+    DdlCommand::Accounts(change).into()
 }
 
 impl Parser<'_> {

@@ -1,12 +1,14 @@
 //! Parsing of ALTER TABLE and the other ALTER statements.
 
-use node_sql_catalog::plan::{self, AlterAction, ColumnPosition, Ddl, PartitionChange};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
 use super::ddl::VISIBILITY;
 use super::replica_text::Rewrite;
-use crate::ast::{AlterItem, CollationSpec, Statement, TableElement, ViewOrProgramOptions};
+use crate::ast::{
+    AlterAction, AlterItem, CollationSpec, ColumnPosition, Command, DdlCommand, PartitionChange, Statement,
+    TableElement, ViewOrProgramOptions,
+};
 use crate::lexer::TokenKind;
 
 /// The keywords that start an ALTER TABLE clause other than a table option.
@@ -40,7 +42,7 @@ fn has_misplaced_partition_clause(items: &[AlterItem]) -> bool {
 impl Parser<'_> {
     pub(crate) fn parse_alter(&mut self) -> SqlResult<Statement> {
         if self.skip_word("SYSTEM") {
-            return Ok(plan::Statement::InjectFault(self.parse_fault_injection()?).into());
+            return Ok(Command::InjectFault(self.parse_fault_injection()?).into());
         }
         if self.skip_word("USER") {
             return self.parse_alter_accounts();
@@ -64,7 +66,7 @@ impl Parser<'_> {
             if function && characteristics.data.is_some() {
                 self.declare_function_safe(&characteristics);
             }
-            return Ok(Ddl::AlterRoutine { database, name, function, characteristics }.into());
+            return Ok(DdlCommand::AlterRoutine { database, name, function, characteristics }.into());
         }
         let options = self.parse_program_options()?;
         if self.skip_word("VIEW") {

@@ -1,23 +1,25 @@
 //! Parsing of CREATE and DROP statements, and of column, index and table option definitions.
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{
-    CheckConstraint, ColumnDef, ColumnDefault, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
-    ParameterMode, Routine, RoutineCharacteristics, RoutineParameter, Trigger, TriggerEvent, ViewAlgorithm,
-    ViewCheckOption,
-};
-use node_sql_catalog::plan::{AlterAction, Ddl, IndexSpec, InsertKind, TableName};
-use node_sql_geometry::SpatialReferenceSystem;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::lower_hex;
+use node_sql_types::schema::programs::{
+    ParameterMode, Routine, RoutineCharacteristics, RoutineParameter, Trigger, TriggerEvent, ViewAlgorithm,
+    ViewCheckOption,
+};
+use node_sql_types::schema::{
+    CheckConstraint, ColumnDef, ColumnDefault, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
+    TableName,
+};
+use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::{ColumnType, format_double};
 
 use super::Parser;
 use super::replica_text::Rewrite;
 use crate::ast::{
-    AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, Statement, TableElement,
-    TableOptions, ViewOrProgramOptions, WrittenDefault,
+    AlterAction, AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, DdlCommand, ForeignKeySpec,
+    IndexSpec, InsertKind, Statement, TableElement, TableOptions, ViewOrProgramOptions, WrittenDefault,
 };
 use crate::column_types::with_collation;
 use crate::identifiers::check_database_name;
@@ -711,7 +713,7 @@ impl Parser<'_> {
             let if_exists = self.skip_word("IF EXISTS");
             let name = self.parse_folded_identifier()?;
             check_database_name(&name)?;
-            return Ok(Ddl::DropDatabase { name, if_exists }.into());
+            return Ok(DdlCommand::DropDatabase { name, if_exists }.into());
         }
         if let Some(kind) = self.skip_any_keyword(&["USER", "ROLE"]) {
             return self.parse_drop_accounts(kind == "ROLE");
@@ -732,15 +734,15 @@ impl Parser<'_> {
             let if_exists = self.skip_word("IF EXISTS");
             let views = self.parse_list(Self::parse_table_name)?;
             self.skip_any_keyword(&["RESTRICT", "CASCADE"]);
-            return Ok(Ddl::DropView { views, if_exists }.into());
+            return Ok(DdlCommand::DropView { views, if_exists }.into());
         }
         if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
             let if_exists = self.skip_word("IF EXISTS");
             let ((database, name), function) = (self.parse_program_name()?.into_parts(), kind == "FUNCTION");
             return Ok(match kind {
-                "TRIGGER" => Ddl::DropTrigger { database, name, if_exists },
-                "EVENT" => Ddl::DropEvent { name: TableName { database, table: name }, if_exists },
-                _ => Ddl::DropRoutine { database, name, function, if_exists },
+                "TRIGGER" => DdlCommand::DropTrigger { database, name, if_exists },
+                "EVENT" => DdlCommand::DropEvent { name: TableName { database, table: name }, if_exists },
+                _ => DdlCommand::DropRoutine { database, name, function, if_exists },
             }
             .into());
         }
@@ -749,7 +751,7 @@ impl Parser<'_> {
         let if_exists = self.skip_word("IF EXISTS");
         let tables = self.parse_list(Self::parse_table_name)?;
         self.skip_any_keyword(&["RESTRICT", "CASCADE"]);
-        Ok(Ddl::DropTable { tables, if_exists, temporary }.into())
+        Ok(DdlCommand::DropTable { tables, if_exists, temporary }.into())
     }
 }
 

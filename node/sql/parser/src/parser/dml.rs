@@ -1,16 +1,14 @@
 //! Parsing of INSERT, REPLACE, LOAD DATA, UPDATE and DELETE.
 
-use node_sql_catalog::load_data::LoadDataFormat;
-use node_sql_catalog::name_case::fold_name;
-use node_sql_catalog::plan::InsertKind;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::charset_default_collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::name_case::fold_name;
 
 use super::Parser;
 use crate::ast::{
-    Assignment, CollationSpec, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
-    QualifiedName, RowSelectionClauses, Statement, TableRef, WithClause,
+    Assignment, CollationSpec, Command, ExprKind, InsertKind, InsertStatement, InsertValues, IntoTarget,
+    LoadDataFormat, LoadDataSource, QualifiedName, RowSelectionClauses, Statement, TableRef, WithClause,
 };
 
 impl Parser<'_> {
@@ -67,7 +65,7 @@ impl Parser<'_> {
         if self.skip_any_keyword(&["FROM S3", "S3"]).is_some() {
             self.skip_to_statement_end();
             let feature = if is_xml { "LOAD XML FROM S3" } else { "LOAD DATA FROM S3" };
-            return Ok(node_sql_catalog::plan::Statement::Unsupported(feature).into());
+            return Ok(Command::Unsupported(feature).into());
         }
         if is_xml {
             return Err(SqlError::unsupported("LOAD XML"));

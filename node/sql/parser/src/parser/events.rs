@@ -1,13 +1,13 @@
 //! Parsing of CREATE EVENT and ALTER EVENT.
 
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::plan::{EventSpec, TableName};
-use node_sql_catalog::schema::event_schedule::EventStatus;
+use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
+use node_sql_types::schema::programs::EventStatus;
 
 use super::Parser;
 use super::replica_text::Rewrite;
-use crate::ast::{EventSchedule, Statement};
+use crate::ast::{EventSchedule, EventSpec, Statement};
 use crate::identifiers::check_table_name;
 
 impl Parser<'_> {

@@ -1,11 +1,9 @@
 //! Parsing of expressions, with MySQL's operator precedence.
 
-use node_sql_catalog::name_case::fold_name;
-use node_sql_catalog::plan::VariableScope;
-use node_sql_catalog::schema::fulltext::FulltextSearchMode;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::unit_components;
 use node_sql_types::keywords::{is_non_function_keyword, is_reserved};
+use node_sql_types::name_case::fold_name;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
@@ -14,7 +12,9 @@ use node_sql_types::types::ColumnType;
 use super::Parser;
 use super::function::new_function_call;
 use super::query::reject_top_level_options;
-use crate::ast::{BinaryOp, Expr, ExprKind, FunctionCall, Interval, OrderItem, Query};
+use crate::ast::{
+    BinaryOp, Expr, ExprKind, FulltextSearchMode, FunctionCall, Interval, OrderItem, Query, VariableScope,
+};
 use crate::functions::is_reserved_function_name;
 use crate::lexer::{TokenKind, syntax_error, unescape_invalid_utf8};
 use crate::literals::{canonical_temporal_literal, fraction_digits};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use node_sql_catalog::fault_injection::rules::{FaultAction, FaultEvent, FaultRule, FaultTiming};
-use node_sql_catalog::fault_injection::{DiskFault, InjectedFault, ReplicaFault};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::faults::{
+    DiskFault, FaultAction, FaultEvent, FaultRule, FaultTiming, InjectedFault, ReplicaFault,
+};
 
 use super::Parser;
 use crate::lexer::TokenKind;

@@ -1,10 +1,9 @@
 //! Parsing of the HANDLER statement.
 
-use node_sql_catalog::plan::{self, HandlerPosition, HandlerRead, HandlerStatement};
 use node_sql_types::error::SqlResult;
 
 use super::Parser;
-use crate::ast::Statement;
+use crate::ast::{Command, HandlerPosition, HandlerRead, HandlerStatement, Statement};
 
 impl Parser<'_> {
     /// Parses the rest of HANDLER … OPEN, READ or CLOSE.
@@ -18,7 +17,7 @@ impl Parser<'_> {
         } else {
             HandlerStatement::Read(self.parse_after_keyword("READ", |p| p.parse_handler_read(name.name))?)
         };
-        Ok(plan::Statement::Handler(handler).into())
+        Ok(Command::Handler(handler).into())
     }
 
     fn parse_handler_read(&mut self, alias: String) -> SqlResult<HandlerRead> {

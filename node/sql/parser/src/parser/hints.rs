@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use node_sql_catalog::variables::NO_EFFECT_WARNING;
-use node_sql_types::error::SqlError;
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError};
 
 use super::Parser;
 use crate::ast::{QueryBody, Statement};

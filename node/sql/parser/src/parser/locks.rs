@@ -1,18 +1,17 @@
 //! Parsing of LOCK, UNLOCK, FLUSH, RESET and PURGE.
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::plan::BinaryLogChange;
-use node_sql_catalog::plan::{self, LockStatement, LockedTable, TableName};
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::TableName;
 
 use super::Parser;
-use crate::ast::Statement;
+use crate::ast::{Command, LockStatement, LockedTable, LogCommand, Statement};
 
 impl Parser<'_> {
     /// Parses the rest of LOCK TABLES or LOCK INSTANCE.
     pub(super) fn parse_lock(&mut self) -> SqlResult<Statement> {
         if self.skip_word("INSTANCE FOR BACKUP") {
-            return Ok(plan::Statement::Locking(LockStatement::InstanceForBackup).into());
+            return Ok(Command::Locking(LockStatement::InstanceForBackup).into());
         }
         self.expect_any_keyword(&["TABLE", "TABLES"])?;
         let tables = self.parse_list(|p| {
@@ -26,13 +25,13 @@ impl Parser<'_> {
             }
             Ok(LockedTable { table, alias, write })
         })?;
-        Ok(plan::Statement::Locking(LockStatement::Tables(tables)).into())
+        Ok(Command::Locking(LockStatement::Tables(tables)).into())
     }
 
     /// Parses the rest of UNLOCK TABLES or UNLOCK INSTANCE.
     pub(super) fn parse_unlock(&mut self) -> SqlResult<Statement> {
         let instance = self.expect_one_of(&[("TABLE", false), ("TABLES", false), ("INSTANCE", true)])?;
-        Ok(plan::Statement::Locking(if instance {
+        Ok(Command::Locking(if instance {
             LockStatement::UnlockInstance
         } else {
             LockStatement::UnlockTables
@@ -51,7 +50,7 @@ impl Parser<'_> {
         let (mut required, mut logins, mut binary_log) = (Vec::new(), false, None);
         self.parse_list(|p| {
             if p.is_any_keyword(&["BINARY", "LOGS"]) {
-                binary_log = Some(BinaryLogChange::Rotate);
+                binary_log = Some(LogCommand::Rotate);
             }
             p.reject_in_8_4(&["HOSTS"])?;
             let is_log_type =
@@ -70,8 +69,7 @@ impl Parser<'_> {
             });
             Ok(())
         })?;
-        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: logins, binary_log }
-            .into())
+        Ok(Command::Flush { required_privileges: required, clears_login_cache: logins, binary_log }.into())
     }
 
     fn parse_flush_tables(&mut self) -> SqlResult<Statement> {
@@ -82,7 +80,7 @@ impl Parser<'_> {
             return Err(SqlError::unsupported("FLUSH TABLES … FOR EXPORT"));
         }
         if !self.skip_word("WITH READ LOCK") {
-            return Ok(plan::Statement::Flush {
+            return Ok(Command::Flush {
                 required_privileges: required,
                 clears_login_cache: false,
                 binary_log: None,
@@ -94,7 +92,7 @@ impl Parser<'_> {
             true => LockStatement::GlobalRead,
             false => LockStatement::Tables(tables.into_iter().map(locked).collect()),
         };
-        Ok(Statement::Restricted { required, statement: Box::new(plan::Statement::Locking(lock).into()) })
+        Ok(Statement::Restricted { required, statement: Box::new(Command::Locking(lock).into()) })
     }
 
     /// Parses the rest of RESET or PURGE. There is no inbound replication or persisted variable to reset.
@@ -103,12 +101,12 @@ impl Parser<'_> {
             self.expect_any_keyword(&["BINARY", "MASTER"])?;
             return Ok(
                 match self.parse_after_keyword("LOGS", |p| p.expect_any_keyword(&["TO", "BEFORE"]))? {
-                    "TO" => BinaryLogChange::PurgeTo(self.parse_string()?).into_purge().into(),
+                    "TO" => Command::PurgeLogsTo(self.parse_string()?).into(),
                     _ => Statement::PurgeLogsBefore(self.parse_expr()?),
                 },
             );
         }
-        let binary_log = self.is_any_keyword(&["MASTER", "BINARY"]).then_some(BinaryLogChange::Reset);
+        let binary_log = self.is_any_keyword(&["MASTER", "BINARY"]).then_some(LogCommand::Reset);
         let required = if self.skip_word("PERSIST") {
             let if_exists = self.skip_word("IF EXISTS");
             if let Some(name) = self.try_identifier().filter(|_| !if_exists) {
@@ -126,7 +124,6 @@ impl Parser<'_> {
             ])?;
             vec![Privileges::RELOAD]
         };
-        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: false, binary_log }
-            .into())
+        Ok(Command::Flush { required_privileges: required, clears_login_cache: false, binary_log }.into())
     }
 }

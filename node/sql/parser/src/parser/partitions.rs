@@ -1,14 +1,13 @@
 //! Parsing of PARTITION BY, and of the ALTER TABLE clauses that manage partitions.
 
-use node_sql_catalog::plan::PartitionChange;
-use node_sql_catalog::schema::partitions::{
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::partitions::{
     MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionValues, Partitioning, PartitioningFunction,
 };
-use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
 use super::replica_text::Rewrite;
-use crate::ast::{BinaryOp, Expr, ExprKind};
+use crate::ast::{BinaryOp, Expr, ExprKind, PartitionChange};
 use crate::print::print_definition_expr;
 
 /// The functions that are allowed in a partitioning expression.

@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{ColumnDef, CreationCharsets};
-use node_sql_catalog::schema::stored_program::{
-    Block, ConditionHandler, FragmentTarget, HandlerCondition, LocalVariable, ProgramStatement, Signal,
-    SqlFragment, StoredProgram,
-};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::schema::ColumnDef;
+use node_sql_types::schema::programs::CreationCharsets;
 use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
@@ -17,6 +14,10 @@ use crate::ast::Statement;
 use crate::column_types::with_collation;
 use crate::lexer::{TokenKind, tokenize};
 use crate::program_rules::{LabelStack, ProgramKind, check_allowed_in_program, check_unique_declaration};
+use crate::stored_program::{
+    Block, ConditionHandler, FragmentTarget, HandlerCondition, LocalVariable, ProgramStatement, Signal,
+    SqlFragment, StoredProgram,
+};
 
 /// The variables, cursors, conditions and labels declared so far in a stored program.
 #[derive(Default)]

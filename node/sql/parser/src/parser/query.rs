@@ -1,14 +1,13 @@
 //! Parsing of queries: SELECT, set operations, WITH and the FROM clause.
 
-use node_sql_catalog::name_case::fold_name;
-use node_sql_functions::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::name_case::fold_name;
 
 use super::{MAX_JOIN_TABLES, MAX_SET_OPERANDS, Parser};
 use crate::ast::{
-    CollationSpec, Cte, Expr, IndexHint, IntoTarget, JoinCondition, JoinKind, Limit, LockWaitPolicy,
-    LockingClause, OrderItem, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, TableRefId,
-    WithClause,
+    CollationSpec, Cte, Expr, IndexHint, IntoTarget, JoinCondition, JoinKind, JsonTableColumn,
+    JsonTableFallback, JsonTableSpec, Limit, LockWaitPolicy, LockingClause, OrderItem, Query, QueryBody,
+    Select, SelectListItem, SetOp, TableRef, TableRefId, WithClause,
 };
 use crate::lexer::TokenKind;
 

@@ -1,13 +1,11 @@
 //! Parsing of SHOW. Most variants are rewritten as a query on `information_schema`.
 
-use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::plan::Show;
-use node_sql_catalog::plan::ShowBinaryLog;
+use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_string;
 
 use super::Parser;
-use crate::ast::{QualifiedName, ShowKind, ShowStatement, Statement};
+use crate::ast::{QualifiedName, Show, ShowBinaryLog, ShowKind, ShowStatement, Statement};
 use crate::lexer::{TokenKind, syntax_error};
 
 const ENGINES: &str = "SELECT ENGINE AS Engine, SUPPORT AS Support, COMMENT AS `Comment`, TRANSACTIONS AS Transactions, XA, SAVEPOINTS AS Savepoints FROM information_schema.engines";

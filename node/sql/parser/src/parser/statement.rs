@@ -3,24 +3,23 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::plan::{
-    self, Ddl, DiagnosticItem, ExplainFormat, IsolationLevel, Show, Transaction, VariableScope,
-};
-use node_sql_catalog::schema::stored_program::StoredProgram;
-use node_sql_catalog::session::xa::{MAX_XID_PART_BYTES, XaStartMode, XaStatement, Xid};
+use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
 use super::expression::NILADIC_FUNCTIONS;
 use crate::ast::{
-    CollationSpec, Expr, IntoTarget, SetAssignment, ShowKind, ShowStatement, Statement, VariablePrefix,
+    CollationSpec, Command, DdlCommand, DiagnosticItem, ExplainFormat, Expr, IntoTarget, MAX_XID_PART_BYTES,
+    SetAssignment, Show, ShowKind, ShowStatement, Statement, Transaction, VariablePrefix, VariableScope,
+    XaStartMode, XaStatement, Xid,
 };
 use crate::identifiers::{canonical_database, check_database_name};
 use crate::lexer::TokenKind;
 use crate::parse_program;
 use crate::program_rules::ProgramKind;
+use crate::stored_program::StoredProgram;
 
 /// The condition information items of SIGNAL and GET DIAGNOSTICS.
 pub(super) const CONDITION_ITEMS: &[&str] = &[
@@ -87,11 +86,9 @@ impl Parser<'_> {
             "STOP" if self.is_any_keyword_at(1, &["REPLICA", "SLAVE"]) => {
                 self.skip_to_statement_end();
                 let required = vec![Privileges::SUPER.union(Privileges::REPLICATION_SLAVE_ADMIN)];
-                Ok(Statement::Restricted { required, statement: Box::new(plan::Statement::NoOp.into()) })
+                Ok(Statement::Restricted { required, statement: Box::new(Command::NoOp.into()) })
             }
-            "SIGNAL" | "RESIGNAL" => {
-                Ok(plan::Statement::Program(Arc::new(self.parse_standalone_signal()?)).into())
-            }
+            "SIGNAL" | "RESIGNAL" => Ok(Command::Program(Arc::new(self.parse_standalone_signal()?)).into()),
             _ => self.parse_command(&word),
         }
     }
@@ -107,7 +104,7 @@ impl Parser<'_> {
             "DROP" => self.parse_drop(),
             "TRUNCATE" => {
                 self.skip_word("TABLE");
-                Ok(Ddl::Truncate(self.parse_table_name()?).into())
+                Ok(DdlCommand::Truncate(self.parse_table_name()?).into())
             }
             "RENAME" => self.parse_rename(),
             "EXPLAIN" | "DESCRIBE" | "DESC" => self.parse_explain(),
@@ -120,19 +117,19 @@ impl Parser<'_> {
             "USE" => {
                 let name = canonical_database(&self.parse_folded_identifier()?);
                 check_database_name(&name)?;
-                Ok(plan::Statement::Use(name).into())
+                Ok(Command::Use(name).into())
             }
             "EXECUTE" => {
                 let name = self.parse_identifier()?.to_ascii_lowercase();
                 let using = self.parse_list_if_keyword("USING", Self::parse_user_variable)?;
-                Ok(plan::Statement::Execute { name, using }.into())
+                Ok(Command::Execute { name, using }.into())
             }
             "KILL" => {
                 let connection = self.skip_any_keyword(&["CONNECTION", "QUERY"]) != Some("QUERY");
                 Ok(Statement::Kill { connection, id: self.parse_expr()? })
             }
             "BEGIN" | "START" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "RELEASE" => {
-                Ok(plan::Statement::Transaction(self.parse_transaction(word)?).into())
+                Ok(Command::Transaction(self.parse_transaction(word)?).into())
             }
             "GRANT" | "REVOKE" => {
                 self.reject_version_2_privileges()?;
@@ -153,14 +150,14 @@ impl Parser<'_> {
             }
             "GET" => self.parse_get_diagnostics(),
             "LOAD" => self.parse_load_data(),
-            "XA" => Ok(plan::Statement::Xa(self.parse_xa()?).into()),
+            "XA" => Ok(Command::Xa(self.parse_xa()?).into()),
             "CHECKSUM" => {
                 self.expect_any_keyword(&["TABLE", "TABLES"])?;
                 let tables = self.parse_list(Self::parse_qualified_name)?;
                 let quick = self.skip_any_keyword(&["QUICK", "EXTENDED"]) == Some("QUICK");
                 Ok(Statement::Checksum { tables, quick })
             }
-            "HELP" => Ok(plan::Statement::Show(Show::Help(self.parse_identifier_or_string()?)).into()),
+            "HELP" => Ok(Command::Show(Show::Help(self.parse_identifier_or_string()?)).into()),
             "HANDLER" => self.parse_handler(),
             _ => {
                 self.rewind(before);
@@ -235,7 +232,7 @@ impl Parser<'_> {
         let pairs = self.parse_list(|p| {
             Ok((p.parse_table_name()?, p.parse_after_keyword("TO", Self::parse_table_name)?))
         })?;
-        Ok(Ddl::Rename(pairs).into())
+        Ok(DdlCommand::Rename(pairs).into())
     }
 
     fn parse_explain(&mut self) -> SqlResult<Statement> {
@@ -296,7 +293,7 @@ impl Parser<'_> {
     /// Parses `PREPARE name` after DEALLOCATE or DROP.
     pub(crate) fn parse_deallocate(&mut self) -> SqlResult<Statement> {
         let name = self.parse_after_keyword("PREPARE", Self::parse_identifier)?;
-        Ok(plan::Statement::Deallocate(name.to_ascii_lowercase()).into())
+        Ok(Command::Deallocate(name.to_ascii_lowercase()).into())
     }
 
     /// Parses the rest of a transaction control statement that starts with `word`.
@@ -441,7 +438,7 @@ impl Parser<'_> {
             return self.parse_set_default_role();
         }
         if self.skip_word("ROLE") {
-            return Ok(plan::Statement::SetRole(self.parse_role_selection()?).into());
+            return Ok(Command::SetRole(self.parse_role_selection()?).into());
         }
         let (mut scope, mut persists_only) = (VariableScope::Session, false);
         let set = Statement::Set(self.parse_list(|p| {
@@ -473,7 +470,7 @@ impl Parser<'_> {
             }
             Ok(())
         })?;
-        Ok(plan::Statement::Transaction(Transaction::Set { scope, isolation, read_only }).into())
+        Ok(Command::Transaction(Transaction::Set { scope, isolation, read_only }).into())
     }
 
     fn parse_set_assignment(&mut self, scope: &mut VariableScope) -> SqlResult<SetAssignment> {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node_binlog::{Change, EventType, Origin, RowChange};
 use node_core::ids::WriterSlot;
-use node_sql_catalog::storage::row_store::StoreTxn;
+use node_store_api::row_store::StoreTxn;
 
 use crate::conflicts::{is_conflict, pair};
 use crate::fake_volume::{TestInstance, key};

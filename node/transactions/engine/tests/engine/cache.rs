@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node_core::quorum::ClusterMode;
-use node_sql_catalog::storage::row_store::{KeyRange, ReadMode, RowStore};
+use node_store_api::row_store::{KeyRange, ReadMode, RowStore};
 
 use crate::fake_volume::{FakeVolume, TestInstance, key, value};
 use crate::transactions::TestRng;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
-use node_sql_catalog::storage::row_store::{
+use node_store_api::row_store::{
     Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, StoreError, StoreTxn,
 };
 

@@ -15,9 +15,7 @@ use node_core::wire::{BlockRequest, ChangeFeedItem, RowBlock, RowVersion, RowVer
 use node_engine::{CommitError, Proposal, Volume};
 use node_engine::{Engine, EngineConfig, EngineStore};
 use node_locks::{Condvar, Mutex, MutexGuard};
-use node_sql_catalog::storage::row_store::{
-    RowStore, StoreError, StoreTxn, TransactionSizeLimit, TxnOptions,
-};
+use node_store_api::row_store::{RowStore, StoreError, StoreTxn, TransactionSizeLimit, TxnOptions};
 
 /// The committed data that all test instances share.
 #[derive(Default)]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_core::quorum::ClusterMode;
 use node_engine::CommitError;
-use node_sql_catalog::storage::row_store::{KeyRange, LockWait, ReadMode, StoreError, StoreTxn};
+use node_store_api::row_store::{KeyRange, LockWait, ReadMode, StoreError, StoreTxn};
 
 use crate::fake_volume::{FakeVolume, TestInstance, key, value};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_core::quorum::ClusterMode;
 use node_engine::Engine;
-use node_sql_catalog::storage::row_store::{LockWait, ReadMode, StoreError};
+use node_store_api::row_store::{LockWait, ReadMode, StoreError};
 
 use crate::fake_volume::{FakeVolume, key, value};
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_store_api::row_store::{ReadMode, StoreTxn};
 
 use crate::conflicts::{is_conflict, pair};
 use crate::fake_volume::{TestInstance, key, value};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_core::storable::KEY_BYTES_MAX;
-use node_sql_catalog::storage::row_store::{KeyRange, LockWait, ReadMode, RowStore, StoreError};
+use node_store_api::row_store::{KeyRange, LockWait, ReadMode, RowStore, StoreError};
 
 use crate::fake_volume::{FakeVolume, key, options, value};
 

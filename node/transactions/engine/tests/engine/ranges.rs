@@ -5,10 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_core::quorum::ClusterMode;
 use node_core::read_ranges::ReadRanges;
-use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::storage::row_store::{
-    KeyRange, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
-};
+use node_sql_types::isolation::IsolationLevel;
+use node_store_api::row_store::{KeyRange, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
 
 use crate::fake_volume::{FakeVolume, TestInstance, key};
 

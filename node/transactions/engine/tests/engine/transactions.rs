@@ -7,7 +7,7 @@ use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX};
-use node_sql_catalog::storage::row_store::{
+use node_store_api::row_store::{
     Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowStore, StoreError, StoreTxn,
     TransactionSizeLimit,
 };

@@ -2,9 +2,10 @@
 //!
 //! InnoDB numbers the rows for a new AUTO_INCREMENT column in the order of its clustered index.
 
-use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef};
 use node_sql_frontend::type_class;
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnType, Value};
+use node_tables::definition::{IndexDef, TableDef};
 
 /// Returns the indexes that InnoDB may cluster the table by. It takes the first in an order that depends on the
 /// table's history.

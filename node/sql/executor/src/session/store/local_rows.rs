@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use node_locks::memory_budget::MemoryReservation;
-use node_sql_catalog::storage::encoding::KEY_PREFIX_LEN;
-use node_sql_catalog::storage::row_store::{Key, KeyRange, StoreError};
+use node_store_api::keys::KEY_PREFIX_LEN;
+use node_store_api::row_store::{Key, KeyRange, StoreError};
 
 /// The approximate memory use of a map entry or an undo record, apart from its key and value.
 const ENTRY_OVERHEAD_BYTES: usize = 128;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node_binlog::{Change, Origin};
 use node_locks::Mutex;
-use node_sql_catalog::storage::row_store::{
+use node_store_api::row_store::{
     GapLockKind, Key, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
     TransactionSizeLimit,
 };

@@ -1,4 +1,4 @@
-use node_sql_catalog::accounts::Credential;
+use node_sql_parser::credentials::Credential;
 
 use crate::tests::TestServer;
 

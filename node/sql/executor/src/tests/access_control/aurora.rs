@@ -1,8 +1,9 @@
 //! Aurora's roles, its procedures, and its syntax for other AWS services.
 
-use node_sql_catalog::accounts::{Account, AccountName};
-use node_sql_catalog::storage::catalog_rows::{account_key, encode};
-use node_sql_catalog::storage::row_store::{RowStore, TxnOptions};
+use node_sql_catalog::accounts::Account;
+use node_sql_types::accounts::AccountName;
+use node_store_api::row_store::{RowStore, TxnOptions};
+use node_tables::catalog_rows::{account_key, encode};
 
 use crate::tests::{TestClient, TestServer};
 

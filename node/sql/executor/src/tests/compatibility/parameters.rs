@@ -1,6 +1,6 @@
 //! Server options that take effect as cluster parameters.
 
-use node_sql_catalog::storage::format_versions::TOKENIZER_OPTIONS;
+use node_tables::format_versions::TOKENIZER_OPTIONS;
 
 use crate::tests::{CollectedResults, TestClient, TestServer};
 

@@ -87,7 +87,7 @@ fn alter_table_works_on_tables_with_rows() {
     assert_eq!(client.rows("SELECT MAX(number), COUNT(*) FROM t"), "4,4");
     // No keys of the old table layouts remain.
     let begin = std::time::Instant::now();
-    while server.store.count(&node_sql_catalog::storage::encoding::table_range(16)) > 0 {
+    while server.store.count(&node_store_api::keys::table_range(16)) > 0 {
         assert!(begin.elapsed().as_secs() < 10, "rows stay that no definition names");
         std::thread::yield_now();
     }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use node_coordination::cluster_locks::{ClusterLocks, FailureDetector, InstanceProcess};
 use node_core::liveness::InstanceHealth;
-use node_sql_catalog::session::cluster_locks::{ClusterLocks, FailureDetector, InstanceProcess};
-use node_sql_catalog::storage::format_versions::CLUSTER_LOCKS;
+use node_tables::format_versions::CLUSTER_LOCKS;
 
 use crate::tests::{TestClient, TestServer};
 
@@ -20,7 +20,7 @@ impl FailureDetector for AlwaysUnreachable {
 fn client_with_cluster_locks(server: &TestServer, ordinal: u16) -> TestClient {
     let client = server.client();
     let instance = &client.0.engine.context.instance;
-    instance.cluster_locks.get_or_init(|| {
+    instance.coordination.cluster_locks.get_or_init(|| {
         let process = InstanceProcess { ordinal, incarnation: server.reign };
         let (store, host) = (Arc::new(server.store.clone()), instance.host.clone());
         Arc::new(ClusterLocks::new(store, host, Box::new(AlwaysUnreachable), Arc::default(), process))

@@ -2,7 +2,7 @@
 
 use std::thread::JoinHandle;
 
-use node_sql_catalog::storage::row_store::StoreError;
+use node_store_api::row_store::StoreError;
 
 use crate::tests::{TestClient, TestServer};
 

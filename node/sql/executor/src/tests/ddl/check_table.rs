@@ -1,11 +1,11 @@
 //! CHECK TABLE finds corruption left by an earlier release's schema changes, and ALTER TABLE ... FORCE
 //! repairs it.
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{decode, table_key};
-use node_sql_catalog::storage::encoding::{encode_row, hidden_row_key, index_entry, row_key};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, RowStore, StoreTxn, TxnOptions};
 use node_sql_types::types::Value;
+use node_store_api::row_store::{Key, ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{decode, table_key};
+use node_tables::definition::TableDef;
+use node_tables::encoding::{encode_row, hidden_row_key, index_entry, row_key};
 
 use crate::tests::{TestClient, TestServer};
 

@@ -3,12 +3,12 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{
+use node_store_api::keys::table_range;
+use node_store_api::row_store::{ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{
     KeysPendingDeletion, decode, encode, pending_deletion_key, table_key, write_table,
 };
-use node_sql_catalog::storage::encoding::table_range;
-use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::definition::TableDef;
 
 use super::crashes::dump_database;
 use crate::testing::interrupt;

@@ -1,12 +1,12 @@
 //! CREATE, DROP, TRUNCATE and ALTER, and their effect on rows and plans.
 
-use node_sql_catalog::catalog::{TableDef, TableState};
-use node_sql_catalog::storage::catalog_rows::{
+use node_sql_types::types::Value;
+use node_store_api::keys::{index_range, table_range};
+use node_store_api::row_store::{LockWait, RowStore};
+use node_tables::catalog_rows::{
     KeysPendingDeletion, PendingDdl, decode, encode, pending_ddl_key, table_key, table_version_stamp,
 };
-use node_sql_catalog::storage::encoding::{index_range, table_range};
-use node_sql_catalog::storage::row_store::{LockWait, RowStore};
-use node_sql_types::types::Value;
+use node_tables::definition::{TableDef, TableState};
 
 use crate::tests::{TestClient, TestServer};
 

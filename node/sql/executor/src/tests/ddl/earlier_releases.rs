@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node_core::dead_ranges::marker_key;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{
+use node_store_api::keys::{index_prefix, table_range};
+use node_store_api::row_store::{Key, ReadMode, RowStore, TxnOptions};
+use node_tables::catalog_rows::{
     KeysPendingDeletion, decode, encode, pending_deletion_key, table_key, write_table,
 };
-use node_sql_catalog::storage::encoding::{index_prefix, table_range};
-use node_sql_catalog::storage::export_filter::DroppedDataFilter;
-use node_sql_catalog::storage::format_versions::UNICODE_WEIGHTS;
-use node_sql_catalog::storage::row_store::{Key, ReadMode, RowStore, TxnOptions};
+use node_tables::definition::TableDef;
+use node_tables::export_filter::DroppedDataFilter;
+use node_tables::format_versions::UNICODE_WEIGHTS;
 
 use crate::tests::{TestClient, TestServer};
 

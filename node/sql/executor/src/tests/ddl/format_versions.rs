@@ -3,13 +3,11 @@
 use std::thread;
 
 use bytes::Bytes;
-use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::storage::catalog_rows::{
-    account_key, decode, event_key, pending_ddl_range, routine_key, table_key,
-};
-use node_sql_catalog::storage::format_versions::{COMPUTED_COLUMNS, INITIAL, MAX_SUPPORTED};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, RowStore, TxnOptions};
+use node_sql_types::accounts::AccountName;
+use node_store_api::row_store::{Key, ReadMode, RowStore, TxnOptions};
+use node_tables::catalog_rows::{account_key, decode, event_key, pending_ddl_range, routine_key, table_key};
+use node_tables::definition::TableDef;
+use node_tables::format_versions::{COMPUTED_COLUMNS, INITIAL, MAX_SUPPORTED};
 
 use crate::tests::{TestClient, TestServer};
 

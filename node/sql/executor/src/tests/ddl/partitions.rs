@@ -1,6 +1,6 @@
 //! Tests of partitioned tables.
 
-use node_sql_catalog::storage::encoding::table_range;
+use node_store_api::keys::table_range;
 
 use crate::tests::TestServer;
 

@@ -1,6 +1,6 @@
 //! Temporary tables on a replica, which keeps them in the session's memory.
 
-use node_sql_catalog::storage::row_store::KeyRange;
+use node_store_api::row_store::KeyRange;
 
 use crate::tests::{TestClient, TestServer};
 

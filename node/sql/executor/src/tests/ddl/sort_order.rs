@@ -1,6 +1,6 @@
 //! The upgrade of indexes to Unicode's collation weights.
 
-use node_sql_catalog::storage::format_versions::UNICODE_WEIGHTS;
+use node_tables::format_versions::UNICODE_WEIGHTS;
 
 use crate::tests::TestServer;
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::storage::catalog_rows::{decode, encode, table_key};
-use node_sql_catalog::storage::row_store::{ReadMode, RowStore, TxnOptions};
+use node_sql_catalog::catalog::Catalog;
+use node_store_api::row_store::{ReadMode, RowStore, TxnOptions};
+use node_tables::catalog_rows::{decode, encode, table_key};
+use node_tables::definition::TableDef;
 
 use crate::tests::TestServer;
 

@@ -1,7 +1,7 @@
 //! Tests of INSERT, UPDATE, DELETE and REPLACE.
 
-use node_sql_catalog::storage::encoding::table_range;
 use node_sql_types::types::Value;
+use node_store_api::keys::table_range;
 
 use crate::tests::{TestServer, text_of};
 

@@ -1,6 +1,6 @@
 //! Tests of FULLTEXT indexes and searches.
 
-use node_sql_catalog::storage::encoding::index_range;
+use node_store_api::keys::index_range;
 
 use crate::tests::{TestClient, TestServer};
 

@@ -6,8 +6,9 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Query, TableAccess, TableReference, module_name};
+use node_tables::definition::TableDef;
 use rusqlite::Connection;
 
 use super::random::Random;

@@ -1,0 +1,102 @@
+//! The row that describes the whole log, and those of its closed files.
+
+use node_binlog::{LogFile, SourceId};
+use node_core::injected_bugs::{InjectedBug, is_injected};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::log_rows::Index;
+use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
+use node_tables::catalog_rows::{decode, encode_with_format, stamp};
+use node_tables::format_versions::BINARY_LOG;
+use serde::{Deserialize, Serialize};
+
+use super::{LOCK_WAIT, LogSettings};
+
+/// 2026-01-01 in Unix time.
+const FILE_NUMBER_EPOCH: u32 = 1_767_225_600;
+/// The smallest number that is taken from the clock.
+const CLOCK_FILE_NUMBER_MIN: u32 = 1_000_000;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Head {
+    /// Counts the changes of this row.
+    pub revision: u64,
+    /// The generation of the [`super::LogSwitch`] that has taken full effect.
+    pub(crate) generation: u64,
+    pub(crate) is_open: bool,
+    pub current: LogFile,
+    /// The oldest file that is not purged.
+    pub(crate) first_file: u32,
+    pub(crate) closed_bytes: u64,
+    /// The rows of all earlier files are deleted.
+    pub(crate) first_stored_file: u32,
+    /// For recent processes, a counter below which their outbox is empty. Scans skip those deleted rows.
+    pub(crate) outbox_floors: Vec<(u64, u64)>,
+}
+
+impl LogSettings {
+    /// Returns a file number that no log has used before this second.
+    pub(crate) fn unused_file_number(&self) -> u32 {
+        self.now.saturating_sub(FILE_NUMBER_EPOCH).max(CLOCK_FILE_NUMBER_MIN)
+    }
+}
+
+impl Head {
+    pub(crate) fn read(txn: &mut dyn StoreTxn) -> SqlResult<Self> {
+        txn.get(&Index::Head.key(&[]), ReadMode::Snapshot)?
+            .map_or_else(|| Ok(Self::default()), |row| decode(&row))
+    }
+
+    /// Returns `None` unless the log is open and belongs to this volume.
+    pub(crate) fn read_open(txn: &mut dyn StoreTxn, source: SourceId) -> SqlResult<Option<Self>> {
+        Ok(Some(Self::read(txn)?).filter(|head| head.is_open && head.current.source == source))
+    }
+
+    /// Fails with a conflict if the row has changed since the snapshot. Call this before any other write.
+    pub(crate) fn lock(&self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+        let latest = txn.lock(&Index::Head.key(&[]), LockWait::UpTo(LOCK_WAIT))?.map_or(0, |row| stamp(&row));
+        let is_current = latest == self.revision || is_injected(InjectedBug::LogHeadNotCompared);
+        if is_current { Ok(()) } else { Err(SqlError::deadlock()) }
+    }
+
+    pub(crate) fn write(mut self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+        self.revision += 1;
+        Ok(txn.put(Index::Head.key(&[]), encode_with_format(BINARY_LOG, self.revision, &self)?)?)
+    }
+
+    /// Returns the size of all retained files.
+    pub fn bytes(&self) -> u64 {
+        self.closed_bytes + self.current.size()
+    }
+
+    pub(crate) fn file(&self, txn: &mut dyn StoreTxn, number: u32) -> SqlResult<Option<LogFile>> {
+        if !(self.first_file..self.current.number).contains(&number) {
+            return Ok((number == self.current.number).then(|| self.current.clone()));
+        }
+        txn.get(&Index::ClosedFiles.key(&[number.into()]), ReadMode::Snapshot)?
+            .map(|row| decode(&row))
+            .transpose()
+    }
+
+    /// File numbers stay behind the clock, from which the next history takes its first one.
+    pub(crate) fn can_rotate(&self, settings: &LogSettings) -> bool {
+        self.current.number + 1 < settings.unused_file_number()
+    }
+
+    pub(crate) fn rotate(&mut self, txn: &mut dyn StoreTxn, settings: &LogSettings) -> SqlResult<()> {
+        let next = LogFile {
+            number: self.current.number + 1,
+            server_version: settings.server_version,
+            created: settings.now,
+            first_gtid: self.current.next_gtid(),
+            transactions: 0,
+            transaction_bytes: 0,
+            ..self.current.clone()
+        };
+        let closed = LogFile { closed: Some(settings.now), ..std::mem::replace(&mut self.current, next) };
+        self.closed_bytes += closed.size();
+        Ok(txn.put(
+            Index::ClosedFiles.key(&[closed.number.into()]),
+            encode_with_format(BINARY_LOG, 0, &closed)?,
+        )?)
+    }
+}
