@@ -5,9 +5,9 @@ import struct
 from collections.abc import Sequence
 from typing import Any
 
+from comparison import Answer
 from pymysql.constants import COMMAND, FIELD_TYPE, FLAG
 from pymysql.protocol import FieldDescriptorPacket, OKPacketWrapper
-from statements import Answer
 
 # A parameter's type code, and its value as text.
 Parameter = tuple[int, str]

@@ -4,16 +4,14 @@ After each one, it compares what an application can observe: the status, generat
 """
 
 import re
-from collections import Counter
-from typing import TextIO
 
 from pymysql.connections import Connection
-from rounds import count_verdicts
+from report import Difference
+from rounds import Cases, compare_steps, run_cases
 from schedules import execute
 from statements import Server
 from templates import Expander
 
-IDENTICAL, OTHER_RESULT = "identical", "a status, trigger call or row differs"
 STEPS = 12
 TERMS = {
     "ID": "{NULL|NULL|0|DEFAULT|1|2|7|20}",
@@ -92,8 +90,7 @@ def observe(session: Connection, sql: str) -> list[str]:
     session.query("SET timestamp = @@timestamp + 1")
     status = execute(session, sql)
     if status.startswith("error"):
-        # A statement may have several faults, and LAST_INSERT_ID() is undefined after an error.
-        status = "error"
+        # LAST_INSERT_ID() is undefined after an error.
         session.query("DO LAST_INSERT_ID(1)")
     elif sql.startswith("ALTER"):
         # The row count depends on the algorithm.
@@ -103,23 +100,18 @@ def observe(session: Connection, sql: str) -> list[str]:
     return [status, *(execute(session, query) for query in OBSERVATIONS)]
 
 
-def run_script(sessions: list[Connection], expander: Expander, log: TextIO) -> str:
+def run_script(sessions: list[Connection], expander: Expander) -> Difference | None:
     triggers = expander.sample(TRIGGERS, expander.choice([0, 2, 5]))
     script = [expander.expand(template) for template in (*TABLES, *triggers)]
     for session in sessions:
         for sql in (*RESET, *script):
             session.query(sql)
-    for template in expander.choices(CHANGES, k=STEPS):
-        script.append(expander.expand(template))
-        expected, found = (observe(session, script[-1]) for session in sessions)
-        if expected != found:
-            print(*script, expected, found, sep="\t", file=log, flush=True)
-            return OTHER_RESULT
-    return IDENTICAL
+    steps = map(expander.expand, expander.choices(CHANGES, k=STEPS))
+    return compare_steps(script, steps, lambda sql: [observe(session, sql) for session in sessions])
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    def run_case(sessions: list[Connection], number: int) -> str:
-        return run_script(sessions, Expander(f"{seed} {number}", TERMS), log)
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
+    def run_case(sessions: list[Connection], number: int) -> Difference | None:
+        return run_script(sessions, Expander(f"{seed} {number}", TERMS))
 
-    return count_verdicts(servers, (), run_case, count, log)
+    return run_cases(servers, (), run_case, count)

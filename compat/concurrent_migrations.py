@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from applications import MAVEN, PROGRAMS, java, once
+from report import Report
 from servers import NODE, Login, example_manifest, run
 from suites import Command, Tools
 
@@ -109,8 +110,8 @@ def check_tool(tool: MigrationTool, writers: Sequence[Login], files: Path) -> No
             raise SystemExit(f"{tool.name} recorded the version {recorded} instead of {VERSIONS[-1]}")
 
 
-def judge(tools: Tools) -> tuple[str, list[str]]:
-    """Returns the row for the results page. The part has no notes, because any failure ends the run."""
+def judge(tools: Tools) -> Report:
+    """The report has no differences, because any failure ends the run."""
     place = tools.directory / "migrations"
     flyway_version = "SELECT COUNT(*) FROM flyway.flyway_schema_history HAVING MIN(success)"
     go_version = "SELECT version FROM golang.schema_migrations WHERE NOT dirty"
@@ -131,4 +132,4 @@ def judge(tools: Tools) -> tuple[str, list[str]]:
         finally:
             run(NODE, "playground", "down", *data)
     total = len(migration_tools) * len(VERSIONS)
-    return f"| {TITLE} | {total} of {total} migrations applied once | 100.0 % |", []
+    return Report(f"| {TITLE} | {total} of {total} migrations applied once | 100.0 % |", total)

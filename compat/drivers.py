@@ -12,6 +12,7 @@ from queue import Empty, Queue
 from typing import Any, TextIO
 
 from applications import java
+from report import Difference, Report, percent
 from servers import NODE, example_manifest, run
 from suites import Command, Tools
 
@@ -130,8 +131,7 @@ def told(exceptions: Sequence[str]) -> str:
     return f"{len(exceptions)}: {', '.join(exceptions[:-1])}" if len(exceptions) > 1 else str(len(exceptions))
 
 
-def judge(tools: Tools, log: Path) -> tuple[str, list[str]]:
-    """The page's line and its notes."""
+def judge(tools: Tools, log: Path) -> Report:
     place = tools.directory / "applications"
     commands: dict[str, Command] = {
         "JDBC": java(place, "Failover"),
@@ -139,7 +139,7 @@ def judge(tools: Tools, log: Path) -> tuple[str, list[str]]:
         "Node.js": ["node", place / "failover.mjs"],
     }
     directory = Path(tempfile.mkdtemp(prefix="borealis-compat."))
-    cluster, good = Cluster(directory / "data"), 0
+    cluster, differences = Cluster(directory / "data"), list[Difference]()
     rows: list[str] = []
     try:
         with log.open("a") as said:  # as the drivers do
@@ -148,7 +148,13 @@ def judge(tools: Tools, log: Path) -> tuple[str, list[str]]:
                 driver = Driver([*command, *cluster.arguments], said)
                 faults = list(play(driver, cluster, said))
                 lost = driver.end()
-                good += sum(len(exceptions) == 1 and not lost for _, exceptions, _ in faults)
+                differences += [
+                    Difference(
+                        "rows lost" if lost else "not one exception", borealis=told(exceptions), case=f"{name}, {fault}"
+                    )
+                    for fault, exceptions, _ in faults
+                    if lost or len(exceptions) != 1
+                ]
                 rows += [
                     f"| {name} | {fault} | {told(exceptions)} | {written:,} ms | {lost} |"
                     for fault, exceptions, written in faults
@@ -156,6 +162,7 @@ def judge(tools: Tools, log: Path) -> tuple[str, list[str]]:
     finally:
         cluster.play("down")
         shutil.rmtree(directory, ignore_errors=True)
-    notes = ["", f"## {TITLE}", "", *TABLE, *rows, "", RESET, "", FROZEN]
+    good = len(rows) - len(differences)
+    notes = [*TABLE, *rows, "", RESET, "", FROZEN]
     found = f"{good} of {len(rows)} faults with one exception and no row lost"
-    return f"| {TITLE} | {found} | {100 * good / len(rows):.1f} % |", notes
+    return Report(f"| {TITLE} | {found} | {percent(good, len(rows))} |", len(rows), differences, notes)

@@ -1,10 +1,10 @@
 """Runs the same random transactions on the writer and through a replica that forwards writes."""
 
 import random
-from collections import Counter
-from typing import TextIO
 
 from pymysql.connections import Connection
+from report import Difference
+from rounds import Cases
 from schedules import execute
 from servers import Login
 from statements import Server
@@ -47,7 +47,6 @@ START = (
     "PREPARE total FROM 'CALL total(?)'",
     "PREPARE measure FROM 'UPDATE t SET n = LENGTH(?)'",
 )
-IDENTICAL, OTHER_RESULT = "identical", "a result differs"
 
 
 def run(script: list[str], session: Connection, observer: Connection) -> list[tuple[str, str, str]]:
@@ -57,18 +56,18 @@ def run(script: list[str], session: Connection, observer: Connection) -> list[tu
     return [(sql, execute(session, sql), execute(observer, "SELECT * FROM t")) for sql in [*script, "ROLLBACK"]]
 
 
-def compare(writer: Login, replica: Login, seed: int, count: int, log: TextIO) -> Counter[str]:
+def compare(writer: Login, replica: Login, seed: int, count: int) -> Cases:
     observer, *sessions = (Server(login).connect(None) for login in (writer, writer, replica))
     for sql in ("DROP DATABASE IF EXISTS forwarding", "CREATE DATABASE forwarding", "USE forwarding", *SCHEMA):
         observer.query(sql)
     for session in sessions:
         for sql in START:
             session.query(sql)
-    verdicts, rng = Counter[str](), random.Random(seed)
+    rng = random.Random(seed)
     for _ in range(count):
         script = [rng.choice(STATEMENTS).format(rng.randint(1, 4)) for _ in range(12)]
         expected, found = (run(script, session, observer) for session in sessions)
-        verdicts[IDENTICAL if expected == found else OTHER_RESULT] += 1
-        if expected != found:
-            print(f"writer: {expected}\nreplica: {found}\n", file=log)
-    return verdicts
+        # The writer takes MySQL's place as the reference.
+        yield (
+            None if expected == found else Difference("a result differs", "; ".join(script), str(expected), str(found))
+        )

@@ -2,18 +2,19 @@
 
 import random
 import re
-from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable
 from dataclasses import replace
-from typing import TextIO
 
 import binary_protocol
 import generated
 import grammar
 from binary_protocol import Parameter
+from comparison import TRAILING_ZEROS, Answer, first_difference, is_only_error_code, without_trailing_zeros
 from pymysql.connections import Connection
 from pymysql.constants import FIELD_TYPE
-from statements import BROKEN, Answer, Explained, Server, told
+from report import Difference
+from rounds import Cases
+from statements import BROKEN, Server, told
 
 # In a statement's text, this encloses a literal and names the type code with which it is bound.
 MARKER = re.compile(r"«(\d+) (.*?)»")
@@ -27,10 +28,9 @@ TYPES = {
     r"TIME'[^']*'": [FIELD_TYPE.TIME],
     r"'[^']*'": [FIELD_TYPE.VAR_STRING] * 3 + [FIELD_TYPE.BLOB],
 }
-IDENTICAL, MYSQL_SPECIFIC = "identical", "a MySQL-specific result"
 OTHER_RESULT, OTHER_ERROR = "a result differs", "only one server reports an error"
+OTHER_CODE, WARNED = "the error codes differ", "another result with a warning"
 WITH_LITERALS = ", also with literals"
-TRAILING_ZEROS, WARNED = "only trailing zeros differ", "another result with a warning"
 AS_OTHER_PLAN, AS_LITERALS = "MySQL's result with another plan", "MySQL's result with literals"
 # A result that depends on these settings is not defined by the statement.
 OTHER_PLANS = [
@@ -106,117 +106,79 @@ class BindingPair(generated.Pair):
             return Answer(code=code, message=message, lost=code in (0, 2006, 2013))
 
 
-def without_trailing_zeros(answer: Answer) -> Answer:
-    def trim(cell: bytes | None) -> bytes | None:
-        return cell and re.sub(rb"(?<=\d)(\.0+|(\.\d*[1-9])0+)(?!\d)", rb"\2", cell)
-
-    return replace(answer, results=[(types, [tuple(map(trim, row)) for row in rows]) for types, rows in answer.results])
-
-
-def first_difference(sql: str, mysql: Iterable[Answer], borealis: Iterable[Answer]) -> str | None:
-    """Compares the answers to a statement, and then the rows of the table that it changes."""
-    return next(filter(None, map(generated.difference, (sql, ""), mysql, borealis)), None)
-
-
 class BindingPlayer(generated.Player):
-    def __init__(self, pair: BindingPair, seed: int) -> None:
-        super().__init__(pair, seed, print)
-        self.explained_when_bound = Explained("parameters")
-        self.difference: str | None = None
-        # Shrinking must not turn a difference into a lesser one.
-        self.kept_verdicts = {OTHER_RESULT}
-
-    def run(self, sql: str, table: str | None) -> tuple[list[Answer], list[Answer], bool]:
-        """Returns MySQL's answers, Borealis's answers and whether Borealis warns. A change is rolled back."""
-        self.pair.ask("BEGIN")
-        answers = [self.pair.ask(sql)]
-        warns = any(rows for _, rows in self.pair.ask("SHOW WARNINGS")[1].results)
-        if table:
-            answers.append(self.pair.ask(f"SELECT * FROM {table} ORDER BY id"))
-        self.pair.ask("ROLLBACK")
-        return [mysql for mysql, _ in answers], [borealis for _, borealis in answers], warns
-
     def classify_result(self, sql: str, table: str | None) -> str:
         """Looks for evidence that a different result is not silently wrong."""
-        mysql, borealis, warns = self.run(sql, table)
+        mysql, borealis, warns = self.run(sql, table, reads_warnings=True)
 
         def agrees(answers: list[Answer]) -> bool:
-            trimmed = (map(without_trailing_zeros, each) for each in (answers, borealis))
-            return not any(answer.lost for answer in answers) and not first_difference(sql, *trimmed)
+            return not first_difference(sql, *(map(without_trailing_zeros, each) for each in (answers, borealis)))
 
         if agrees(mysql):
             return TRAILING_ZEROS
         for switches in OTHER_PLANS:
             self.pair.ask(f"SET optimizer_switch = '{switches}'")
-            replanned, _, _ = self.run(sql, table)
+            replanned = self.run(sql, table).mysql
             self.pair.ask("SET optimizer_switch = DEFAULT")
             if agrees(replanned):
                 return AS_OTHER_PLAN
-        if agrees(self.run(re.sub(r"\bt\d AS a\d+", r"\g<0> USE INDEX ()", sql), table)[0]):
+        if agrees(self.run(re.sub(r"\bt\d AS a\d+", r"\g<0> USE INDEX ()", sql), table).mysql):
             return AS_OTHER_PLAN
-        if agrees(self.run(with_literals(sql), table)[0]):
+        if agrees(self.run(with_literals(sql), table).mysql):
             return AS_LITERALS
         return WARNED if warns else OTHER_RESULT
 
-    def classify(self, sql: str, table: str | None) -> str:
-        self.difference = super().differs(sql, table)
-        if any(answer.lost for answer in self.answers):
-            # Some statements time out, or crash MySQL 8.0.33.
-            self.pair.begin(self.pair.tables)
-        if not self.difference:
-            return IDENTICAL
-        return self.classify_result(sql, table) if self.difference.startswith("other") else OTHER_ERROR
+    def classify(self, sql: str, table: str | None) -> Difference | None:
+        if not (difference := self.differs(sql, table)):
+            return None
+        if "error" in difference.found:
+            return replace(difference, verdict=OTHER_CODE if is_only_error_code(difference.found) else OTHER_ERROR)
+        is_result = difference.found in ("other rows", "other number of affected rows")
+        return replace(difference, verdict=self.classify_result(sql, table) if is_result else difference.found)
 
-    def differs(self, sql: str, table: str | None) -> str | None:
-        return self.difference if self.classify(sql, table) in self.kept_verdicts else None
-
-    def unbind_irrelevant_parameters(self, statement: grammar.Part, table: str | None) -> None:
-        for part in statement.each():
-            if len(before := part.parts) == 1 and isinstance(before[0], str) and MARKER.fullmatch(before[0]):
-                part.parts = (with_literals(before[0]),)
-                if not self.differs(str(statement), table):
-                    part.parts = before
-
-    def classify_without_unrelated_warnings(self, statement: grammar.Part, table: str | None) -> str:
-        """Shrinks a statement that differs and warns, because the warning may come from another part of it."""
-        self.kept_verdicts = {OTHER_RESULT, WARNED}
-        self.shrink(statement, table)
-        self.kept_verdicts = {OTHER_RESULT}
-        return self.classify(str(statement), table)
+    def keeps(self, table: str | None, *verdicts: str) -> Callable[[str], bool]:
+        """Returns a test for shrinking, which must not turn a difference into a lesser one."""
+        return lambda sql: bool((difference := self.classify(sql, table)) and difference.verdict in verdicts)
 
     def is_caused_by_optimizer(self, statement: grammar.Part, table: str | None) -> bool:
         sql = str(statement)
-        mysql, borealis = self.run(with_hidden_conditions(statement), table)[0], self.run(sql, table)[1]
-        return not any(answer.lost for answer in mysql) and not first_difference(sql, mysql, borealis)
+        mysql = self.run(with_hidden_conditions(statement), table).mysql
+        return not first_difference(sql, mysql, self.run(sql, table).borealis)
 
-    def verdict(self, statement: grammar.Part, table: str | None) -> str:
-        """Runs a statement. If its result differs, shrinks it and looks for the cause in differences.toml."""
-        verdict = self.classify(str(statement), table)
-        if verdict == WARNED:
-            verdict = self.classify_without_unrelated_warnings(statement, table)
-        if verdict == OTHER_RESULT and (found := self.difference):
-            if self.is_caused_by_optimizer(statement, table):
-                return AS_OTHER_PLAN
-            self.shrink(statement, table)
-            self.unbind_irrelevant_parameters(statement, table)
-            self.shrink(statement, table)
-            sql = str(statement)
-            # The causes that are known for literals do not explain a difference that needs a parameter.
-            is_bound = bool(MARKER.search(sql))
-            explained = self.explained_when_bound if is_bound else self.explained
-            kind, _ = explained.why("", sql, self.differs(sql, table) or found, generated.only(*self.answers))
-            return MYSQL_SPECIFIC if kind == "about the server" else OTHER_RESULT + WITH_LITERALS * (not is_bound)
-        if verdict == OTHER_ERROR and self.classify(with_literals(str(statement)), table) != IDENTICAL:
-            return OTHER_ERROR + WITH_LITERALS
-        return verdict
+    def play(self, statement: grammar.Part, table: str | None) -> Difference | None:
+        """Runs a statement. If its result differs, shrinks it and looks for the cause."""
+        if not (difference := self.classify(str(statement), table)):
+            return None
+        if difference.verdict in (OTHER_ERROR, OTHER_CODE) and self.differs(with_literals(difference.sql), table):
+            return replace(difference, verdict=difference.verdict + WITH_LITERALS)
+        if difference.verdict == WARNED:
+            # The warning may come from an unrelated part of the statement.
+            generated.shrink(statement, self.keeps(table, OTHER_RESULT, WARNED))
+            difference = self.classify(str(statement), table) or difference
+        if difference.verdict != OTHER_RESULT:
+            return difference
+        if self.is_caused_by_optimizer(statement, table):
+            return replace(difference, verdict=AS_OTHER_PLAN)
+        still_differs = self.keeps(table, OTHER_RESULT)
+        generated.shrink(statement, still_differs)
+        unbind_irrelevant_parameters(statement, still_differs)
+        generated.shrink(statement, still_differs)
+        difference = self.differs(str(statement), table) or difference
+        return replace(difference, verdict=OTHER_RESULT + WITH_LITERALS * (not MARKER.search(difference.sql)))
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    """Runs `count` statements that have literals, and writes each difference to the log."""
-    for server in servers:
-        server.connect(None).query("CREATE DATABASE IF NOT EXISTS parameters")
-    pair, verdicts, rng = BindingPair(servers, "parameters"), Counter[str](), random.Random(seed)
-    player = BindingPlayer(pair, seed)
+def unbind_irrelevant_parameters(statement: grammar.Part, still_differs: Callable[[str], bool]) -> None:
+    for part in statement.each():
+        if len(before := part.parts) == 1 and isinstance(before[0], str) and MARKER.fullmatch(before[0]):
+            part.parts = (with_literals(before[0]),)
+            if not still_differs(str(statement)):
+                part.parts = before
+
+
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
+    """Runs `count` statements that have literals: even cases in the binary protocol, and odd cases with EXECUTE."""
+    pair, rng = BindingPair(servers, "parameters"), random.Random(seed)
+    player = BindingPlayer(pair)
     for number in range(count):
         if number % generated.ROUND == 0:
             definitions, tables = grammar.tables(f"{seed} {number}")
@@ -226,11 +188,4 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
             statement, table = grammar.Writer(str(rng.random()), tables).statement()
             mark_literals(statement, rng)
         pair.is_binary = number % 2 == 0
-        verdict = player.verdict(statement, table)
-        verdicts[verdict] += 1
-        if verdict != IDENTICAL:
-            player.differs(str(statement), table)
-            protocol = "binary" if pair.is_binary else "text"
-            label = f"{protocol} {number}: {verdict}"
-            print(label, statement, *generated.only(*player.answers), sep="\t", file=log, flush=True)
-    return verdicts
+        yield player.play(statement, table)

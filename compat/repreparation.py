@@ -2,16 +2,16 @@
 
 import random
 import re
-from collections import Counter
-from typing import TextIO
 
 import binary_protocol
 from binary_protocol import Parameter
-from parameters import IDENTICAL, OTHER_RESULT, execute_using, without_trailing_zeros
+from comparison import TRAILING_ZEROS, Answer, exact_difference, only
+from parameters import execute_using
 from pymysql.connections import Connection
 from pymysql.constants import FIELD_TYPE
-from rounds import count_verdicts
-from statements import BROKEN, Answer, Server, told
+from report import Difference
+from rounds import Cases, run_cases
+from statements import BROKEN, Server, told
 
 EXECUTIONS = 4
 SETUP = [
@@ -59,9 +59,9 @@ def random_template(rng: random.Random) -> str:
 
 def run(
     server: Server, session: Connection, sql: str, executions: list[list[Parameter]], *, is_binary: bool
-) -> list[object]:
+) -> list[Answer]:
     """Returns the error code or the rows after each execution. Changes are rolled back."""
-    handle, outcomes = binary_protocol.prepare(session, sql), list[object]()
+    handle, outcomes = binary_protocol.prepare(session, sql), list[Answer]()
     session.query(f'PREPARE s FROM "{sql}"')
     for parameters in executions:
         session.query("BEGIN")
@@ -69,24 +69,24 @@ def run(
             try:
                 answer = binary_protocol.execute_prepared(session, handle, parameters)
             except BROKEN as error:
-                answer = Answer(code=told(error)[0])
+                answer = Answer(code=told(error)[0], lost=not session.open)
         else:
             assignment, execution = execute_using(parameters)
             session.query(assignment)
             answer = server.ask(session, execution)
         if not answer.results and not answer.code:
             answer = server.ask(session, "SELECT * FROM t ORDER BY id")
-        outcomes.append(answer.code or without_trailing_zeros(answer).results[0][1])
+        outcomes.append(answer)
         session.query("ROLLBACK")
     binary_protocol.close(session, handle)
     return outcomes
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    """Runs `count` statements, and writes the first different execution of each to the log."""
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
+    """Runs `count` statements, and reports the first different execution of each. Trailing zeros come last."""
     rng = random.Random(seed)
 
-    def run_case(sessions: list[Connection], number: int) -> str:
+    def run_case(sessions: list[Connection], number: int) -> Difference | None:
         template, is_binary = random_template(rng), number % 2 == 0
         sql, kinds = re.sub(r"\?\w", "?", template), re.findall(r"\?(\w)", template)
         if len(kinds) > 1:
@@ -94,10 +94,11 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
             kinds = [kind.replace("a", rng.choice("ns")) for kind in kinds]
         executions = [[rng.choice(VALUES[kind]) for kind in kinds] for _ in range(EXECUTIONS)]
         outcomes = (run(*each, sql, executions, is_binary=is_binary) for each in zip(servers, sessions, strict=True))
-        for done, (mysql, borealis) in enumerate(zip(*outcomes, strict=True), 1):
-            if mysql != borealis:
-                print("binary" if is_binary else "text", sql, executions[:done], mysql, borealis, sep="\t", file=log)
-                return OTHER_RESULT
-        return IDENTICAL
+        differences = [
+            Difference(found, f"{sql} with {executions[:done]}", *only(*answers))
+            for done, answers in enumerate(zip(*outcomes, strict=True), 1)
+            if (found := exact_difference(*answers))
+        ]
+        return min(differences, key=lambda one: one.found == TRAILING_ZEROS, default=None)
 
-    return count_verdicts(servers, SETUP, run_case, count, log)
+    return run_cases(servers, SETUP, run_case, count)

@@ -3,14 +3,14 @@
 import random
 import select
 import time
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TextIO
 
 import pymysql
 from pymysql.connections import Connection
 from pymysql.constants.COMMAND import COM_QUERY
+from report import Difference
+from rounds import Cases
 from servers import Login
 from statements import Server
 
@@ -54,7 +54,7 @@ STATEMENTS = (
     "UPDATE p SET id = {key} WHERE id = {a}",
 )
 WAITS, DEADLOCK = "waits", "error 1213"
-IDENTICAL, OTHER_WAIT, OTHER_RESULT = "identical", "a wait or deadlock differs", "a result differs"
+OTHER_WAIT, OTHER_RESULT = "a wait or deadlock differs", "a result differs"
 STEP_TIMEOUT_SECONDS = 30
 
 # A session's number, its statement, and the result.
@@ -203,23 +203,20 @@ def classify(expected: list[Event], found: list[Event]) -> str:
     return OTHER_RESULT if waits(expected) == waits(found) else OTHER_WAIT
 
 
-def compare(mysql: Login, writers: Sequence[Login], seed: int, count: int, log: TextIO) -> Counter[str]:
-    """Counts the schedules by their first difference, and writes each differing one to the log."""
-    runners, verdicts = [Runner([mysql]), Runner(writers)], Counter[str]()
+def compare(mysql: Login, writers: Sequence[Login], seed: int, count: int) -> Cases:
+    """Reports the first difference of each schedule."""
+    runners = [Runner([mysql]), Runner(writers)]
     for number in range(-len(SCHEMAS), count):
         if number >= 0:
             schedule = random_schedule(seed, number)
             steps = list(zip(*(runner.run(schedule) for runner in runners), strict=False))
             position = next((at for at, (expected, found) in enumerate(steps) if expected != found), None)
-            verdict = IDENTICAL if position is None else classify(*steps[position])
-            verdicts[verdict] += 1
-            if position is not None:
-                print(
-                    f"# {number}: {verdict}; {schedule.level}; {schedule.rows}; {SCHEMAS[number % len(SCHEMAS)]}",
-                    file=log,
-                )
-                log.writelines(f"{events}\n" for events, _ in steps[:position])
-                print("MySQL: {}\nBorealis: {}\n".format(*steps[position]), file=log, flush=True)
+            if position is None:
+                yield None
+            else:
+                setup = f"{schedule.level}; {schedule.rows}; {SCHEMAS[number % len(SCHEMAS)]}"
+                history = "\n".join([setup, *(str(events) for events, _ in steps[:position])])
+                expected, found = steps[position]
+                yield Difference(classify(expected, found), history, str(expected), str(found))
         for runner in runners:
             runner.load(random_schedule(seed, number + len(SCHEMAS)))
-    return verdicts

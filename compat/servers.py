@@ -9,12 +9,14 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).parent.parent
+# Downloads, logs and reports.
+KEPT = ROOT / "target/compat"
 NODE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/borealis-node"
 
 
@@ -40,9 +42,18 @@ def run(*command: str | Path, cwd: Path | None = None, env: Mapping[str, str] | 
 
 
 @contextmanager
-def example_manifest(name: str, parameters: Mapping[str, str] | None = None) -> Iterator[Path]:
+def example_manifest(
+    name: str,
+    parameters: Mapping[str, str] | None = None,
+    *,
+    is_small: bool = False,
+) -> Iterator[Path]:
     """Yields a copy of an example manifest without the archive, which the comparisons do not use."""
     lines = (ROOT / f"examples/{name}.yaml").read_text().splitlines(keepends=True)
+    if is_small:
+        # The result of a statement does not depend on replicas, and every node costs CPU time.
+        smaller = {"  instances: 3\n": "  instances: 1\n", "    nodes: 6\n": "    nodes: 3\n"}
+        lines = [smaller.get(line, line) for line in lines]
     if parameters:
         lines += [] if "  parameters:\n" in lines else ["  parameters:\n"]
         start = lines.index("  parameters:\n") + 1
@@ -67,19 +78,18 @@ class MySql:
 
     name = "MySQL"
 
-    def __init__(self, home: Path, directory: Path, options: Sequence[str] = ("--skip-log-bin",)) -> None:
+    def __init__(
+        self, home: Path, directory: Path, options: Sequence[str] = ("--skip-log-bin",), *, is_template: bool = False
+    ) -> None:
         self.home, self.directory, self.options = home, directory, options
         directory.mkdir()
         self.own = ["--no-defaults", f"--datadir={directory}/data", *(["--user=root"] if os.getuid() == 0 else [])]
-        run(home / "bin/mysqld", *self.own, "--initialize-insecure")
+        if is_template:
+            run(home / "bin/mysqld", *self.own, "--initialize-insecure")
+        else:
+            run("cp", "--archive", "--sparse=always", data_template(home), directory / "data")
         self.login = Login(free_port(), ADMINISTRATOR, "")
-        # Before the server runs: whoever fails here leaves none behind.
-        zones = subprocess.run(
-            [home / "bin/mysql_tzinfo_to_sql", "/usr/share/zoneinfo"], capture_output=True, check=True
-        ).stdout
         self.start()
-        account = f"CREATE USER {ADMINISTRATOR}; GRANT ALL ON *.* TO {ADMINISTRATOR} WITH GRANT OPTION;\n"
-        subprocess.run(self.client, input=account.encode() + zones, check=True, capture_output=True)
 
     def start(self) -> None:
         port = self.login.port
@@ -96,14 +106,16 @@ class MySql:
             "--loose-default-authentication-plugin=mysql_native_password",
             "--local-infile=ON",
         ]
-        command += ["--innodb-flush-log-at-trx-commit=0", *self.options, "--mysqlx=OFF", "--log-error-verbosity=1"]
+        command += ["--innodb-flush-log-at-trx-commit=0", "--innodb-flush-method=nosync", "--innodb-doublewrite=OFF"]
+        command += [*self.options, "--mysqlx=OFF", "--log-error-verbosity=1"]
         with (self.directory / "log").open("a") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
         self.client = ["mariadb", "--no-defaults", "-h127.0.0.1", f"-P{port}", "-uroot", "mysql"]
-        until = time.monotonic() + 60
+        until = time.monotonic() + 180
         while subprocess.run([*self.client, "-e", "SELECT 1"], capture_output=True, check=False).returncode:
             if self.process.poll() is not None or time.monotonic() > until:
-                raise SystemExit(f"MySQL does not start; see {self.directory}/log")
+                self.process.kill()
+                raise SystemExit(f"MySQL does not start:\n{(self.directory / 'log').read_text()[-3000:]}")
             time.sleep(0.1)
 
     def revive(self) -> None:
@@ -113,6 +125,36 @@ class MySql:
     def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
+
+
+def data_template(home: Path) -> Path:
+    """Returns a data directory with the administrator and the time zones. Copying it is much faster than making it."""
+    template = KEPT / f"mysql-data-{mysql_version(home)}"
+    if template.exists():
+        return template
+    zones = subprocess.check_output(
+        [home / "bin/mysql_tzinfo_to_sql", "/usr/share/zoneinfo"], stderr=subprocess.DEVNULL
+    )
+    account = f"CREATE USER {ADMINISTRATOR}; GRANT ALL ON *.* TO {ADMINISTRATOR} WITH GRANT OPTION;\n"
+    KEPT.mkdir(parents=True, exist_ok=True)
+    # The path of a socket has a length limit, which the checkout's path may exceed.
+    with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryDirectory(dir=KEPT) as staging:
+        server = MySql(home, Path(scratch, "mysql"), is_template=True)
+        try:
+            subprocess.run(server.client, input=account.encode() + zones, check=True, capture_output=True)
+        finally:
+            server.stop()
+        # Each copy must generate its own server UUID.
+        (server.directory / "data/auto.cnf").unlink()
+        run("cp", "--archive", "--sparse=always", server.directory / "data", staging)
+        # Another process may have finished first.
+        with suppress(OSError):
+            Path(staging, "data").rename(template)
+    return template
+
+
+def mysql_version(home: Path) -> str:
+    return run(home / "bin/mysqld", "--version").split()[2]
 
 
 def mysql_home(directory: Path) -> Path:
@@ -125,7 +167,7 @@ def mysql_home(directory: Path) -> Path:
             return Path(place)
     if not shutil.which("micromamba"):
         raise SystemExit("MySQL 8.0 is missing: set MYSQL_HOME to where its bin/mysqld is, or install micromamba")
-    home, packages = directory / "mysql", ("mysql-server=8.0", "mysql-client=8.0")
+    home, packages = directory / "mysql", ("mysql-server=8.0.33", "mysql-client=8.0.33")
     run("micromamba", "create", "--yes", "--prefix", home, "--channel", "conda-forge", *packages)
     return home
 
@@ -134,11 +176,29 @@ class Borealis:
     name = "Borealis"
 
     def __init__(
-        self, directory: Path, mode: str = "single-master", parameters: Mapping[str, str] | None = None
+        self,
+        directory: Path,
+        mode: str = "single-master",
+        parameters: Mapping[str, str] | None = None,
+        *,
+        is_small: bool = False,
     ) -> None:
         self.directory = directory
-        with example_manifest(mode, parameters) as manifest:
-            run(NODE, "playground", "up", "-f", manifest, "--data-dir", directory, "--port", "0", "--detach")
+        with example_manifest(mode, parameters, is_small=is_small) as manifest:
+            run(
+                NODE,
+                "playground",
+                "up",
+                "-f",
+                manifest,
+                "--data-dir",
+                directory,
+                "--port",
+                "0",
+                "--detach",
+                "--wait",
+                "300",
+            )
         status = self.status()
         account = status["credentials"]["user"], status["credentials"]["password"]
         writers = [status["cluster"]] if mode == "single-master" else status["instances"]
@@ -157,6 +217,23 @@ class Borealis:
 
     def stop(self) -> None:
         self.playground("down")
+
+
+@contextmanager
+def server_pair(
+    mode: str = "single-master", *, is_small: bool = False, has_fixed_plans: bool = False
+) -> Iterator[tuple[MySql, Borealis]]:
+    """Starts a MySQL and a Borealis. With `has_fixed_plans`, no background thread changes MySQL's statistics."""
+    options = ["--skip-log-bin", *(["--innodb-stats-auto-recalc=OFF"] if has_fixed_plans else [])]
+    with (
+        tempfile.TemporaryDirectory(prefix="borealis-compat.", ignore_cleanup_errors=True) as name,
+        ExitStack() as stack,
+    ):
+        directory = Path(name)
+        directory.chmod(0o755)
+        stack.callback((mysql := MySql(mysql_home(KEPT), directory / "mysql", options)).stop)
+        stack.callback((borealis := Borealis(directory / "borealis", mode, is_small=is_small)).stop)
+        yield mysql, borealis
 
 
 def free_port() -> int:

@@ -1,9 +1,11 @@
 """Compares how often MySQL and Borealis call a stored function in random statements."""
 
 import random
-from collections import Counter
-from typing import TextIO
 
+from comparison import observation_difference
+from pymysql.connections import Connection
+from report import Difference
+from rounds import Cases, run_cases
 from schedules import execute
 from statements import Server
 
@@ -60,7 +62,6 @@ STATEMENTS = (
     "INSERT INTO t (id, c) SELECT id + 10, {} * 1.5 FROM u",
     "SET @x = {}, @y = {}",
 )
-IDENTICAL, OTHER_RESULT = "identical", "a count or result differs"
 
 
 def fill(template: str, rng: random.Random, depth: int) -> str:
@@ -70,16 +71,14 @@ def fill(template: str, rng: random.Random, depth: int) -> str:
     return template.format(*(operand() for _ in range(template.count("{}"))))
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    sessions, verdicts, rng = [server.connect(None) for server in servers], Counter[str](), random.Random(seed)
-    for session in sessions:
-        for sql in SCHEMA:
-            session.query(sql)
-    for _ in range(count):
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
+    rng = random.Random(seed)
+
+    def run_case(sessions: list[Connection], _: int) -> Difference | None:
         statement = fill(rng.choice(STATEMENTS), rng, 2)
         script = ("SET @calls = 0", "BEGIN", statement, "SELECT @calls", "SELECT * FROM t", "ROLLBACK")
-        expected, found = ([execute(session, sql) for sql in script][2:-1] for session in sessions)
-        verdicts[IDENTICAL if expected == found else OTHER_RESULT] += 1
-        if expected != found:
-            print(statement, expected, found, sep="\t", file=log)
-    return verdicts
+        mysql, borealis = ([execute(session, sql) for sql in script][2:-1] for session in sessions)
+        found = observation_difference(mysql, borealis)
+        return Difference(found, statement, str(mysql), str(borealis)) if found else None
+
+    return run_cases(servers, SCHEMA, run_case, count)

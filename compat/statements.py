@@ -1,31 +1,32 @@
 """Plays the SQL of MariaDB's test suite on MySQL 8.0 and on Borealis, and judges every difference between their answers.
 
 A table that Borealis could not make or fill as MySQL did gets MySQL's rows, so that one difference hides no other; what
-touches something else that differs already is a "follow-up" and not judged again, nor is what MySQL does not know either.
+touches something else that differs already is a "follow-up". A statement that neither server knows is not counted.
 """
 
-import json
 import re
 import struct
 import time
-import tomllib
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TextIO
 
 import pymysql
+from comparison import Answer, script_difference, shown
+from explanations import pattern
 from mysqltest import Step, read
 from pymysql.connections import Connection
 from pymysql.constants import SERVER_STATUS
+from report import Difference
 from servers import Login
 
 HERE = Path(__file__).parent
 # Where Debian's package has the scripts.
 SUITE = HERE.parent / "target/compat/mariadb-test/usr/share/mysql/mysql-test"
+# Both servers read the same clock, on every day: 2024-06-15 12:34:56 UTC.
+TIMESTAMP = 1718454896
 SESSION = (
+    f"SET timestamp = {TIMESTAMP}",
     "SET NAMES utf8mb4",
     "SET time_zone = '+00:00'",
     "SET innodb_lock_wait_timeout = 2",
@@ -34,7 +35,8 @@ SESSION = (
     # Some change it for all that follow.
     "SET default_storage_engine = InnoDB",
 )
-STATEMENT_SECONDS = 10
+# Long enough that only a hanging statement reaches it, even on a busy host.
+STATEMENT_SECONDS = 60
 # A server that has fallen is back by then.
 BACK_SECONDS = 60
 # A statement that ends like this on MySQL is not MySQL's, or speaks of what is not there.
@@ -46,17 +48,6 @@ COPIED_MAX = 3_000
 
 # What the driver raises when a connection breaks, or brings what it does not understand.
 BROKEN = (pymysql.MySQLError, OSError, AttributeError, ValueError, IndexError, AssertionError, struct.error)
-
-# The columns, by name or by type, and the rows.
-Result = tuple[Sequence[Any], Sequence[tuple[Any, ...]]]
-# A line of a log: a difference, or how much was alike.
-Record = dict[str, Any]
-Note = Callable[..., None]
-
-
-def pattern(text: str) -> re.Pattern[str]:
-    return re.compile(text, re.I | re.S | re.X)
-
 
 # What would change the server for the scripts that follow.
 NEVER = pattern(
@@ -74,34 +65,12 @@ WRITTEN = pattern(
     |\b(?:insert|update|delete)\s+on\s+|^prepare\s+)`?(?:[\w$]+`?\.`?)?([\w$]+)"""
 )
 PROGRAM = pattern(r"create\b[^(;]*?\b(view|procedure|function|trigger|event)\b")
-DESCRIBES = pattern(r"(show|desc)\b|.*information_schema")
-# Columns of SHOW and information_schema that describe the storage.
-STORAGE = set(
-    """cardinality data_length create_time update_time check_time avg_row_length row_format version data_free
-    index_length max_data_length checksum engine auto_increment rows table_rows create_options max_index_length temporary
-    created last_altered""".split()
-)
-
-
-@dataclass
-class Answer:
-    """What a server says: results with rows, or an error."""
-
-    results: list[Result] = field(default_factory=list)
-    affected: int = 0
-    code: int = 0
-    message: str = ""
-    lost: bool = False
-
-    def __str__(self) -> str:
-        if self.code or self.lost:
-            return f"{self.code} {self.message}"
-        lines = [" | ".join(map(shown, row)) for _, rows in self.results for row in rows[:8]]
-        return "; ".join(lines) if self.results else f"{self.affected} rows affected"
-
-
-def shown(cell: bytes | None) -> str:
-    return "NULL" if cell is None else cell.decode("utf-8", "replace")
+# The player runs one statement at a time, so no other session would end a wait.
+LOCK_WAIT_SECONDS = 5
+LONG_USER_LOCK = pattern(r"(\bget_lock\s*\('\w*',\s*)\d{2,}")
+# MySQL doubles the string without a limit, and KILL does not stop it.
+ENDLESS = pattern(r"(hex\(){30}")
+REAL_CLOCK = pattern(r"^(set\b.*\btimestamp\s*=\s*)(default|0)(?![\w.])")
 
 
 def literal(cell: bytes | None) -> str:
@@ -123,10 +92,12 @@ def cut(session: Connection) -> None:
 
 
 class Server:
-    def __init__(self, login: Login, revive: Callable[[], None] = lambda: None) -> None:
-        self.login, self.revive = login, revive
+    def __init__(
+        self, login: Login, revive: Callable[[], None] = lambda: None, seconds: int = STATEMENT_SECONDS
+    ) -> None:
+        self.login, self.revive, self.seconds = login, revive, seconds
 
-    def connect(self, database: str | None = "test", seconds: int = STATEMENT_SECONDS) -> Connection:
+    def connect(self, database: str | None = "test", seconds: int | None = None) -> Connection:
         until = time.monotonic() + BACK_SECONDS
         while True:
             try:
@@ -138,7 +109,7 @@ class Server:
                     conv={},
                     use_unicode=False,
                     autocommit=None,
-                    read_timeout=seconds,
+                    read_timeout=seconds or self.seconds,
                     charset="utf8mb4",
                 )
                 break
@@ -183,114 +154,6 @@ class Server:
             self.ask(other, f"KILL {session.thread_id()}")
 
 
-# ---- the difference between two answers ----
-
-
-def plain(cell: bytes | None) -> str:
-    """A definition without what is different for every server."""
-    text = cell.decode("utf-8", "replace").lower() if cell else ""
-    for old, new in (
-        (r"(engine|row_format|auto_increment|checksum|pack_keys)=\w+", ""),
-        (r"\s+", " "),
-    ):
-        text = re.sub(old, new, text)
-    return text.strip()
-
-
-def common(result: Result, other: Result) -> Result:
-    """The columns of a description that both servers have."""
-    names = {name.lower() for name in other[0]} - STORAGE
-    kept = [at for at, name in enumerate(result[0]) if name.lower() in names]
-    return [result[0][at] for at in kept], [tuple(plain(row[at]) for at in kept) for row in result[1]]
-
-
-def same_document(one: bytes, other: bytes) -> bool:
-    """Documents are written with other blanks and in another order."""
-    try:
-        return one[:1] in (b"{", b"[") and bool(json.loads(one) == json.loads(other))
-    except (TypeError, ValueError):
-        return False
-
-
-def other_rows(ours: Result, theirs: Result) -> str | None:
-    if len(ours[1]) != len(theirs[1]):
-        return f"{len(theirs[1])} rows for {len(ours[1])}"
-    mine, other = Counter(ours[1]), Counter(theirs[1])
-    pairs = zip(*(sorted(only.elements(), key=repr) for only in (mine - other, other - mine)), strict=True)
-    for left, right in pairs:
-        for name, one, another in zip(ours[0], left, right, strict=True):
-            if one != another and not same_document(one, another):
-                return f"other value of {name[:60]}"
-    return None
-
-
-def equal_where_ordered(terms: str, mine: Result, other: Result) -> bool:
-    """Whether rows differ only beside the columns of ORDER BY: those that it leaves equal come in any order."""
-    names = [name.lower() for name in mine[0]]
-    places = []
-    for term in re.sub(r"\s+limit\b.*", "", terms.lower(), flags=re.S).split(","):
-        name = re.sub(r"\s+(asc|desc)$", "", term.strip()).replace("`", "").split(".")[-1]
-        if not name.isdigit() and name not in names:
-            return False
-        places.append(int(name) - 1 if name.isdigit() else names.index(name))
-    keys = [[[str(row[place]).lower() for place in places] for row in rows] for _, rows in (mine, other)]
-    return keys[0] == keys[1]
-
-
-def difference(sql: str, ours: Answer, theirs: Answer) -> str | None:
-    """How Borealis answers otherwise than MySQL; None if it does not."""
-    if theirs.lost:
-        return "no answer: " + theirs.message
-    if ours.code and theirs.code:
-        return None if ours.code == theirs.code else f"error {theirs.code} for {ours.code}"
-    if theirs.code:
-        return f"error {theirs.code}: " + re.sub(r"\d+", "N", re.sub(r"'[^']*'", "'…'", theirs.message))
-    if ours.code:
-        return f"no error {ours.code}"
-    if len(ours.results) != len(theirs.results):
-        return "other number of results"
-    for mine, other in zip(ours.results, theirs.results, strict=True):
-        describes = DESCRIBES.match(sql) or any(name.startswith(("Create ", "SQL ")) for name in mine[0])
-        one, another = (common(mine, other), common(other, mine)) if describes else (mine, other)
-        if len(one[0]) != len(another[0]):
-            return "other number of columns"
-        if found := other_rows(one, another):
-            return found
-        if [name.lower() for name in one[0]] != [name.lower() for name in another[0]]:
-            return "other names of columns"
-        ordered = re.search(r"\border\s+by\b([^)]*)$", sql, re.I)
-        if not describes and one[1] != another[1] and ordered and not equal_where_ordered(ordered[1], mine, other):
-            return "other order"
-    if re.match("insert|replace|update|delete", sql, re.I) and ours.affected != theirs.affected:
-        return "other number of affected rows"
-    return None
-
-
-class Explained:
-    """`differences.toml`: why answers differ."""
-
-    def __init__(self, part: str = "difference") -> None:
-        entries = tomllib.loads((HERE / "differences.toml").read_text()).get(part, ())
-        for entry in entries:
-            answers = re.sub(r"\(\d{4}[^)]*\)(\([^)]*\))?", "0000", entry.get("answer", "")).split("|")
-            if "file" in entry and "sql" not in entry and not all(re.search(r"\d{4}", answer) for answer in answers):
-                raise SystemExit(f"differences.toml: this entry needs `sql` or error codes: {entry['why']}")
-        parts = ("file", "sql", "answer", "mysql", "borealis")
-        self.entries = [
-            (entry["kind"], entry["why"], [pattern(entry.get(part, "")) for part in parts]) for entry in entries
-        ]
-
-    def why(self, file: str, sql: str, found: str, rows: tuple[str, str] = ("", "")) -> tuple[str, str]:
-        """`rows` has the rows that only MySQL returns, and those that only Borealis returns."""
-        for kind, why, patterns in self.entries:
-            if all(one.search(text) for one, text in zip(patterns, (file, sql, found, *rows), strict=True)):
-                return kind, why
-        return "unexplained", found
-
-
-# ---- playing ----
-
-
 class Ended(Exception):  # noqa: N818
     """The script ends here."""
 
@@ -298,8 +161,9 @@ class Ended(Exception):  # noqa: N818
 class Player:
     """Plays a script on both servers."""
 
-    def __init__(self, servers: Sequence[Server], seconds: int, note: Note) -> None:
-        self.servers, self.note = servers, note
+    def __init__(self, script: str, servers: Sequence[Server], seconds: int) -> None:
+        self.script, self.servers = script, servers
+        self.differences: list[Difference] = []
         self.end = time.monotonic() + seconds
         self.alike = 0
         self.variables: dict[str, str] = {}
@@ -316,7 +180,9 @@ class Player:
 
     def open(self, name: str, database: str | None = "test") -> None:
         self.close(name)
-        self.sessions[name] = [server.connect(database) for server in self.servers]
+        self.sessions[name] = sessions = [server.connect(database) for server in self.servers]
+        for session in sessions:
+            session.query(f"SET lock_wait_timeout = {LOCK_WAIT_SECONDS}")
 
     def close(self, name: str) -> None:
         for session in self.sessions.pop(name, None) or ():
@@ -325,6 +191,7 @@ class Player:
     def play(self, steps: Iterable[Step], path: Path) -> None:
         for step in steps:
             if time.monotonic() > self.end:
+                self.differences.append(Difference("not finished in time", case=f"{self.script}:0"))
                 raise Ended
             try:
                 if step.command == "while":
@@ -409,7 +276,7 @@ class Player:
     def statement(self, line: int, sql: str) -> None:
         sessions = self.sessions.get(self.current)
         bare = re.sub(r"^(\s|/\*(?![!M]).*?\*/|--\s.*?\n|#.*?\n|\()+", "", sql, flags=re.S)
-        if not sessions or not bare or NEVER.match(bare):
+        if not sessions or not bare or NEVER.match(bare) or ENDLESS.search(bare):
             return
         words = {word.lower() for word in re.findall(r"@?[\w$]+", sql)}
         written = {name.lower() for name in WRITTEN.findall(bare)}
@@ -424,6 +291,8 @@ class Player:
             sql,
             flags=re.I,
         )
+        sql = REAL_CLOCK.sub(rf"\g<1>{TIMESTAMP}", sql)
+        sql = LONG_USER_LOCK.sub(rf"\g<1>{LOCK_WAIT_SECONDS}", sql)
         ours = self.servers[0].ask(sessions[0], sql)
         if ours.lost or ours.affected > ROWS_MAX:
             self.different |= written
@@ -433,15 +302,15 @@ class Player:
                 self.open(self.current)
             return
         theirs = self.servers[1].ask(sessions[1], sql)
-        found = difference(bare, ours, theirs)
+        found = script_difference(bare, ours, theirs)
         if found:
             # It says itself what is missing, or else may be due to a name that differs already.
             missing = re.search(r"\.(\w+) does not exist", theirs.message) if theirs.code == 1305 else None
             own = theirs.lost or theirs.code in (1064, 1115, 1193, 1235, 1273, 1305)
             own = own and not (missing and missing[1].lower() in self.different)
             follows = bool(words & self.different) and not own
-            answers = {"mysql": str(ours)[:600], "borealis": str(theirs)[:600]}
-            self.note(line=line, follows=follows, found=found, sql=bare[:1500], **answers)
+            answers = str(ours)[:600], str(theirs)[:600]
+            self.differences.append(Difference(found, bare[:1500], *answers, f"{self.script}:{line}", follows=follows))
         elif ours.code not in UNKNOWN:
             self.alike += 1
         self.remember(bare, words, written, found, sessions)
@@ -525,32 +394,11 @@ class Player:
         return True
 
 
-def play(name: str, servers: Sequence[Server], seconds: int, details: TextIO) -> None:
-    """Plays a script; writes every difference down, and at last how many statements were answered alike."""
-
-    def note(**about: object) -> None:
-        print(json.dumps({"file": name, **about}), file=details, flush=True)
-
-    player = Player(servers, seconds, note)
+def play(name: str, servers: Sequence[Server], seconds: int) -> tuple[int, list[Difference]]:
+    """Plays a script. Returns the number of statements with identical answers, and the differences."""
+    player = Player(name, servers, seconds)
     with suppress(Ended):
         player.play(read(SUITE / name), SUITE / name)
     for session in list(player.sessions):
         player.close(session)
-    note(alike=player.alike)
-
-
-def judge(records: Iterable[Record]) -> tuple[Mapping[str, Counter[str]], Counter[tuple[str, str]]]:
-    """What `play` has written, by script: how many statements there are of each kind. And the reasons of what differs."""
-    explained = Explained()
-    scripts: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    reasons = Counter[tuple[str, str]]()
-    for record in records:
-        if "alike" in record:
-            scripts[record["file"]]["alike"] += record["alike"]
-            continue
-        kind, why = explained.why(record["file"], record["sql"], record["found"])
-        if record["follows"] and kind != "about the server":
-            kind = "follow-up"
-        scripts[record["file"]][kind] += 1
-        reasons[kind, why] += 1
-    return scripts, reasons
+    return player.alike, player.differences

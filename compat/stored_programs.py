@@ -1,17 +1,16 @@
 """Runs random procedures, functions and triggers, and compares their control flow, conditions and changes with MySQL's."""
 
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TextIO
 
+from comparison import observation_difference
 from pymysql.connections import Connection
-from rounds import count_verdicts
+from report import Difference
+from rounds import Cases, run_cases
 from schedules import execute
 from statements import Server
 from templates import Expander
 
-IDENTICAL, OTHER_RESULT = "identical", "a trace or result differs"
 SCHEMA = (
     "DROP DATABASE IF EXISTS stored_programs",
     "CREATE DATABASE stored_programs",
@@ -129,7 +128,7 @@ class Writer(Expander):
         return Step(f"CREATE {name} {start} {DECLARATIONS}", [self.block(2, extra), self.step(0, extra)], end)
 
 
-def run(session: Connection, programs: list[Step], call: str) -> list[object]:
+def run(session: Connection, programs: list[Step], call: str) -> list[str]:
     for program in programs:
         session.query("DROP {1} IF EXISTS {2}".format(*program.before.split()))
         session.query(str(program))
@@ -146,18 +145,17 @@ def shrink(sessions: list[Connection], programs: list[Step], call: str) -> None:
                 parent.body.insert(position, removed)
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
     writer = Writer(seed)
 
-    def run_case(sessions: list[Connection], _: int) -> str:
+    def run_case(sessions: list[Connection], _: int) -> Difference | None:
         call, outer = writer.choice(list(OUTER_PROGRAMS.items()))
         extra = CALLS + SAVEPOINTS * call.startswith("CALL")
         programs = [*(writer.program(*inner) for inner in INNER_PROGRAMS), writer.program(*outer, extra)]
-        expected, found = (run(session, programs, call) for session in sessions)
-        if expected != found:
-            shrink(sessions, programs, call)
-            results = (run(session, programs, call) for session in sessions)
-            print(*(program for program in programs if program.body), *results, sep="\t", file=log, flush=True)
-        return IDENTICAL if expected == found else OTHER_RESULT
+        if not (found := observation_difference(*(run(session, programs, call) for session in sessions))):
+            return None
+        shrink(sessions, programs, call)
+        mysql, borealis = (str(run(session, programs, call)) for session in sessions)
+        return Difference(found, "\n".join(str(program) for program in programs if program.body), mysql, borealis)
 
-    return count_verdicts(servers, SCHEMA, run_case, count, log)
+    return run_cases(servers, SCHEMA, run_case, count)

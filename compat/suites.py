@@ -10,10 +10,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from report import Difference, Report, line_differences, percent
 from servers import Borealis, MySql, run
 
 DJANGO, SQLALCHEMY, GO_DRIVER = "5.2.20", "2.0.59", "v1.11.0"
@@ -237,6 +239,21 @@ def outcome(said: Mapping[str, Sequence[str]], log: Path) -> Outcome:
     lines = tuple(f"{name}: {line}" for name, told in said.items() for line in told)
     log.write_text("\n".join(lines))
     return Outcome(len(lines), set(), lines)
+
+
+def compare_outcomes(title: str, mysql: Outcome, borealis: Outcome) -> Report:
+    if broken := [line for line in mysql.lines if f": {FAILED}" in line]:
+        raise SystemExit(f"{broken} on MySQL: the program itself is broken")
+    failed = sorted(borealis.failed - mysql.failed)
+    differences = [Difference("fails", case=name) for name in failed] + line_differences(mysql.lines, borealis.lines)
+    missing = (Counter(mysql.lines) - Counter(borealis.lines)).total()
+    identical = mysql.passed - len(failed) - missing
+    if borealis.passed < identical:
+        # Only Borealis makes the suite skip these tests, or end before them.
+        differences.append(Difference("tests that do not run", case=str(identical - borealis.passed)))
+        identical = borealis.passed
+    found = f"{identical:,} of {mysql.passed:,} tests that pass on MySQL"
+    return Report(f"| {title} | {found} | {percent(identical, mysql.passed)} |", mysql.passed, differences)
 
 
 # By their names: what the page calls them, and what plays them.

@@ -4,17 +4,15 @@ After each one, it compares the result, the status flags, and the rows and locks
 also increments a counter, which shows when the first one takes its snapshots.
 """
 
-import re
-from collections import Counter
 from collections.abc import Sequence
-from typing import TextIO
 
 from pymysql.connections import Connection
+from report import Difference
+from rounds import Cases, compare_steps
 from schedules import execute
 from statements import Server
 from templates import Expander
 
-IDENTICAL, OTHER_RESULT = "identical", "a result, status or lock differs"
 STEPS = 14
 # SERVER_STATUS_IN_TRANS, SERVER_STATUS_AUTOCOMMIT and SERVER_STATUS_IN_TRANS_READONLY.
 TRANSACTION_FLAGS = 0x2003
@@ -60,12 +58,11 @@ METADATA_LOCKS = (
 )
 
 
-def observe(session: Connection, observer: Connection, sql: str) -> list[object]:
-    # A statement may have several faults, of which the servers report different ones.
-    result = re.sub(r"error \d+", "error", execute(session, sql))
+def observe(session: Connection, observer: Connection, sql: str) -> list[str]:
+    result = execute(session, sql)
     # An error packet has no status flags.
     session.ping(reconnect=False)
-    seen: list[object] = [result, hex(session.server_status & TRANSACTION_FLAGS)]
+    seen = [result, hex(session.server_status & TRANSACTION_FLAGS)]
     with observer.cursor() as cursor:
         cursor.execute(METADATA_LOCKS)
         locks = cursor.fetchall()
@@ -74,25 +71,20 @@ def observe(session: Connection, observer: Connection, sql: str) -> list[object]
     counter = execute(observer, "SELECT n FROM counter FOR UPDATE NOWAIT")
     if not counter.startswith("error"):
         observer.query("UPDATE counter SET n = n + 1")
-    return [*seen, locks, counter, execute(observer, "SELECT * FROM t")]
+    return [*seen, str(locks), counter, execute(observer, "SELECT * FROM t")]
 
 
-def first_difference(pairs: list[tuple[Connection, Connection]], script: Sequence[str]) -> list[object]:
-    """Returns the statements up to the first difference and what each server shows there, or else nothing."""
+def run_script(pairs: list[tuple[Connection, Connection]], script: Sequence[str]) -> Difference | None:
     for session, observer in pairs:
         session._execute_command(COM_RESET_CONNECTION, b"")  # noqa: SLF001 (PyMySQL has no method for this command)
         session._read_ok_packet()  # noqa: SLF001
         for sql in ("DELETE FROM t", "REPLACE INTO counter VALUES (1, 0)"):
             observer.query(sql)
-    for count, sql in enumerate(script, 1):
-        expected, found = (observe(*pair, sql) for pair in pairs)
-        if expected != found:
-            return [*script[:count], expected, found]
-    return []
+    return compare_steps((), script, lambda sql: [observe(*pair, sql) for pair in pairs])
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    pairs, verdicts = [], Counter[str]()
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
+    pairs = []
     for server in servers:
         observer = server.connect(None)
         for sql in SCHEMA:
@@ -101,10 +93,6 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
     for number in range(count):
         expander = Expander(f"{seed} {number}", TERMS)
         templates = ["SET autocommit = {0|1}", *expander.choices(STATEMENTS, k=STEPS)]
-        difference = first_difference(pairs, [expander.expand(template) for template in templates])
-        verdicts[OTHER_RESULT if difference else IDENTICAL] += 1
-        if difference:
-            print(*difference, sep="\t", file=log, flush=True)
+        yield run_script(pairs, [expander.expand(template) for template in templates])
     for session, _ in pairs:
         session.close()
-    return verdicts

@@ -6,13 +6,13 @@ grammar.py combines types freely but has few values. This does the opposite, to 
 import datetime as dt
 import json
 import re
-from collections import Counter
 from pathlib import Path
-from typing import TextIO
 
-import generated
-from parameters import IDENTICAL, OTHER_RESULT, BindingPair, without_trailing_zeros
+from comparison import exact_difference, only
+from parameters import BindingPair
 from pymysql.constants import FIELD_TYPE
+from report import Difference
+from rounds import Cases
 from statements import Server
 from templates import Expander
 
@@ -109,7 +109,7 @@ def table_with(rows: list[dict[str, str]]) -> list[str]:
     return [f"CREATE TABLE t (id INT PRIMARY KEY, {columns}, {indexes})", f"INSERT INTO t VALUES {tuples}"]
 
 
-def find_difference(pair: BindingPair, case: str) -> tuple[str, str] | None:
+def find_difference(pair: BindingPair, case: str) -> Difference | None:
     expression, _, column_type = case.partition(" INTO ")
     query = f"SELECT id, {expression} FROM t ORDER BY id"
     if column_type:
@@ -117,21 +117,18 @@ def find_difference(pair: BindingPair, case: str) -> tuple[str, str] | None:
         pair.ask(f"CREATE TABLE target (id INT PRIMARY KEY, c {column_type})")
         inserted = pair.ask(f"INSERT IGNORE INTO target {query}")
         if inserted[0].code not in (0, 1690):
-            return "the INSERT fails on MySQL", inserted[0].message
+            return Difference("the case fails on MySQL", case, *only(*inserted))
+        if found := exact_difference(*inserted):
+            return Difference(found, case, *only(*inserted))
         query = "SELECT * FROM target ORDER BY id"
     answers = pair.ask(query)
-    if "«" in case:
-        answers = [without_trailing_zeros(answer) for answer in answers]
-    mysql, borealis = ([rows for _, rows in answer.results] or answer.code for answer in answers)
     # Only an overflow may fail, so that a mistake in values.txt cannot pass.
-    return None if mysql == borealis and answers[0].code in (0, 1690) else generated.only(*answers)
+    found = exact_difference(*answers) if answers[0].code in (0, 1690) else "the case fails on MySQL"
+    return Difference(found, case, *only(*answers)) if found else None
 
 
-def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
-    """Runs `count` expressions, and writes each difference to the log."""
-    for server in servers:
-        server.connect(None).query("CREATE DATABASE IF NOT EXISTS random_values")
-    pair, verdicts, values = BindingPair(servers, "random_values"), Counter[str](), Values(seed)
+def compare(servers: list[Server], seed: int, count: int) -> Cases:
+    pair, values = BindingPair(servers, "random_values"), Values(seed)
     pair.is_binary = True
     lines = Path(__file__).with_suffix(".txt").read_text().splitlines()
     templates = [line for line in lines if line and not line.startswith("#")]
@@ -140,8 +137,4 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
             rows = [values.row() for _ in range(ROWS)]
             pair.begin(table_with(rows))
         case = values.with_constants(values.expand(templates[number % len(templates)]), values.choice(rows))
-        difference = find_difference(pair, case)
-        verdicts[OTHER_RESULT if difference else IDENTICAL] += 1
-        if difference:
-            print(case, *map(repr, difference), sep="\t", file=log, flush=True)
-    return verdicts
+        yield find_difference(pair, case)

@@ -1,40 +1,68 @@
-"""The parts that generate what applications do: bound parameters, side effects and concurrent transactions."""
+"""The parts that generate their cases from a seed."""
 
 from collections import Counter
-from typing import NamedTuple, TextIO
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import NamedTuple
 
-from servers import Borealis, MySql
+from comparison import is_only_error_code
+from report import Difference, Report, percent
+from servers import Borealis, MySql, server_pair
 
 
 class Workload(NamedTuple):
     title: str
     full_count: int
-    # With --check, this many cases run, and this percentage of them must be identical.
+    # The size of the default sample of --check.
     check_count: int
-    least_percent: float
     mode: str = "single-master"
+    is_small: bool = True
 
 
 WORKLOADS = {
-    "parameters": Workload("random statements with bound parameters", 50_000, 400, 96.0),
-    "repreparation": Workload("prepared statements that run four times with changing types", 10_000, 400, 100.0),
-    "values": Workload("functions and conversions on random column values, also bound", 50_000, 2_500, 100.0),
-    "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
-    "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150, 100.0),
-    "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60, 100.0),
-    "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60, 100.0),
-    "forwarding": Workload("random sessions on a forwarding replica, compared with the writer", 200, 20, 100.0),
-    "schedules": Workload("random schedules of transactions on one writer", 5_000, 100, 93.0),
+    "random": Workload("random statements", 200_000, 5_000),
+    "parameters": Workload("random statements with bound parameters", 50_000, 400),
+    "repreparation": Workload("prepared statements that run four times with changing types", 10_000, 400),
+    "values": Workload("functions and conversions on random column values, also bound", 50_000, 2_500),
+    "side-effects": Workload("random statements that call a counting function", 5_000, 300),
+    "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150),
+    "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60),
+    "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60),
+    "forwarding": Workload(
+        "random sessions on a forwarding replica, compared with the writer", 200, 20, is_small=False
+    ),
+    "schedules": Workload("random schedules of transactions on one writer", 5_000, 100),
     "cluster-schedules": Workload(
-        "random schedules across writers, with cluster-wide row locks", 5_000, 100, 90.0, "multi-master"
+        "random schedules across writers, with cluster-wide row locks", 5_000, 100, "multi-master", is_small=False
     ),
 }
 
 
-def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, log: TextIO) -> Counter[str]:
-    """Runs a part, and counts its cases by verdict."""
+def run(part: str, seed: int, count: int) -> Report:
+    workload = WORKLOADS[part]
+    with server_pair(workload.mode, is_small=workload.is_small, has_fixed_plans=True) as servers:
+        cases = list(compare(part, servers, seed, count))
+    differences = [replace(one, case=str(number)) for number, one in enumerate(cases) if one]
+    identical = len(cases) - len(differences)
+    verdicts = Counter(one.verdict or verdict(one.found) for one in differences)
+    others = "".join(f"; {name}: {number:,}" for name, number in verdicts.most_common())
+    found = f"{identical:,} of {len(cases):,}{' statements' if part == 'random' else others}"
+    share = percent(identical, len(cases), 2 if part == "random" else 1)
+    return Report(f"| {workload.title}, seed {seed} | {found} | {share} |", len(cases), differences)
+
+
+def verdict(found: str) -> str:
+    if is_only_error_code(found):
+        return "the error codes differ"
+    if found.startswith(("error", "no error")):
+        return "only one server reports an error"
+    return "a result differs" if found.startswith("other") else found
+
+
+def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int) -> Iterator[Difference | None]:
     import changes
     import forwarding
+    import generated
     import parameters
     import repreparation
     import schedules
@@ -47,6 +75,7 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, l
     mysql, borealis = servers
     pair = [Server(server.login, server.revive) for server in servers]
     on_one_instance = {
+        "random": generated.compare,
         "parameters": parameters.compare,
         "repreparation": repreparation.compare,
         "values": values.compare,
@@ -56,10 +85,10 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, l
         "transaction-control": transaction_control.compare,
     }
     if part in on_one_instance:
-        return on_one_instance[part](pair, seed, count, log)
+        return on_one_instance[part](pair, seed, count)
     if part == "forwarding":
-        return forwarding.compare(borealis.login, borealis.reader, seed, count, log)
+        return forwarding.compare(borealis.login, borealis.reader, seed, count)
     if part == "cluster-schedules":
         for writer in borealis.writers:
             Server(writer).connect(None).query("SET GLOBAL borealis_row_locks = 'CLUSTER'")
-    return schedules.compare(mysql.login, borealis.writers, seed, count, log)
+    return schedules.compare(mysql.login, borealis.writers, seed, count)

@@ -85,15 +85,18 @@ def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: 
         return int(executed_gtids(source).rsplit("-", 1)[1])
 
 
-def run(cache: Path, kills: int, seed: int, *, is_quick: bool) -> str:
-    """A quick run leaves out Debezium, mysqlbinlog, most character sets and most scripts with schema changes."""
+def run(cache: Path, kills: int, seed: int, *, is_quick: bool) -> tuple[int, str]:
+    """Returns the number of compared events and scripts, and a summary.
+
+    A quick run leaves out Debezium, mysqlbinlog, most character sets and most scripts with schema changes.
+    """
     kinds: list[type[Reader]] = [Replica, PythonReader]
     if not is_quick:
         kinds += [MysqlBinlog, Debezium]
     compared = compare_events(cache, is_quick=is_quick)
     scripts = schema_changes.run(cache, PARAMETERS, seed, is_quick=is_quick)
     transactions = sum(follow(cache, mode, kinds, kills, seed) for mode in ("single-master", "multi-master"))
-    return (
+    return compared + scripts, (
         f"{len(kinds)} clients end with equal rows after {transactions:,} transactions and {kills} kills in each mode; "
         f"{compared} rows events equal MySQL's; a replica has equal rows after {scripts} scripts"
     )

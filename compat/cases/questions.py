@@ -25,7 +25,9 @@ from pymysql.constants import CLIENT, FIELD_TYPE
 # A long text is a long text, whatever its length may be.
 TYPES = {number: re.sub(".*_BLOB", "BLOB", name) for name, number in vars(FIELD_TYPE).items() if name.isupper()}
 # What has just been made, with or without parts of a second.
-NOW = re.compile(time.strftime("%Y-%m-%d") + r" \d\d:\d\d:\d\d(\.\d+)?")
+# A run may cross midnight.
+DAYS = "|".join(time.strftime("%Y-%m-%d", time.gmtime(time.time() + days * 86400)) for days in (-1, 0, 1))
+NOW = re.compile(f"({DAYS})" + r" \d\d:\d\d:\d\d(\.\d+)?")
 SCHEMA = Path(__file__).parent / "schema.sql"
 SHOWN = re.compile(r"^-- (shape|sorted|quiet|other|together)$")
 

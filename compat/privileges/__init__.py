@@ -4,14 +4,16 @@ MySQL's results are recorded in node/sql/executor/src/tests/access_control/privi
 """
 
 import itertools
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
 import pymysql
+from comparison import error_difference
 from pymysql.constants import CLIENT
+from report import Difference
 from servers import ROOT, Login
 
 from privileges.accounts import ACCOUNTS, Account
@@ -141,24 +143,27 @@ def expected(mysql: Login) -> Results:
     }
 
 
-def compare(mysql: Login, borealis: Login, log: Path) -> tuple[int, Counter[str]]:
-    """Records MySQL's results. Returns the number of pairs, and how many of them Borealis refuses for each statement.
+def compare(mysql: Login, borealis: Login, *, records: bool) -> tuple[int, int, list[Difference]]:
+    """Returns the numbers of all pairs and of identical pairs, and the differences, grouped by statement.
 
-    Fails if Borealis allows what MySQL refuses, or shows other rows.
+    Fails if Borealis allows what MySQL refuses, or shows other rows. No list of known differences can excuse that.
     """
     wanted = expected(mysql)
-    record(wanted)
+    if records:
+        record(wanted)
     found = play(borealis, list(wanted), enumerate(ACCOUNTS))
-    pairs = [
-        (statement.sql, ACCOUNTS[index].name, theirs, found[statement][index])
-        for statement, by_account in wanted.items()
-        for index, theirs in by_account.items()
-    ]
-    # Two errors are alike, whatever their numbers.
-    different = [pair for pair in pairs if pair[2] != pair[3] and "ok" in pair[2] + pair[3]]
-    log.write_text(
-        "".join(f"{sql}\t{name}\tMySQL: {theirs}\tBorealis: {ours}\n" for sql, name, theirs, ours in different)
-    )
-    if any(ours.startswith("ok") for *_, ours in different):
-        raise SystemExit(f"Borealis allows or shows what MySQL does not; see {log}")
-    return len(pairs), Counter(sql for sql, *_ in different)
+    accounts = defaultdict(list)
+    for statement, by_account in wanted.items():
+        for index, reference in by_account.items():
+            if reference != found[statement][index]:
+                accounts[statement.sql, reference, found[statement][index]].append(ACCOUNTS[index].name)
+    differences = []
+    for (sql, reference, answer), names in accounts.items():
+        if answer.startswith("ok"):
+            raise SystemExit(
+                f"Borealis allows or shows what MySQL does not: {sql} gives {answer} for {reference} to {names}"
+            )
+        kind = error_difference(0 if reference.startswith("ok") else int(reference), int(answer))
+        differences.append(Difference(str(kind), borealis=", ".join(names), case=f"{sql} ({len(names)} accounts)"))
+    total = sum(map(len, wanted.values()))
+    return total, total - sum(map(len, accounts.values())), differences

@@ -21,42 +21,49 @@ from collections.abc import Callable
 from sqlalchemy import URL, Connection, Engine, create_engine, exc, text
 
 THREADS, ACCOUNTS, BALANCE, LONG = 6, 20, 1000, 500
-SECONDS, SETTLED = 16, 4
+# Each thread writes this often without any thread failing, before and after the failover.
+WRITES = 30
+TIMEOUT_SECONDS = 120
 LOCK_TIMEOUT, DEADLOCK = 1205, 1213
 MISSING = "SELECT COUNT(*) FROM (SELECT balance, id FROM account) a WHERE balance <> :balance + (SELECT IFNULL(SUM(amount), 0) FROM booking WHERE target = a.id) - (SELECT IFNULL(SUM(amount), 0) FROM booking WHERE source = a.id)"
 
 
 class Clients:
-    """Threads that write until the time is over, and what became of it."""
+    """Threads that write until they are stopped, and their results."""
 
-    def __init__(self, engine: Engine) -> None:
-        self.engine, self.start = engine, time.monotonic()
+    def __init__(self, engine: Engine, stopped: threading.Event) -> None:
+        self.engine, self.stopped = engine, stopped
         self.acknowledged: set[str] = set()
         self.asked: set[str] = set()
-        # By thread: when something went well, and wrong, for the last time.
-        self.wrote: dict[int, float] = {}
-        self.failed: dict[int, float] = {}
-
-    def now(self) -> float:
-        return time.monotonic() - self.start
+        # Each thread's writes since the last failure of any thread.
+        self.writes = [0] * THREADS
 
     def work(self, thread: int, write: Callable[[Connection, str], None]) -> None:
-        while self.now() < SECONDS:
+        while not self.stopped.is_set():
             key = str(uuid.uuid4())
             self.asked.add(key)
             try:
                 with self.engine.begin() as connection:
                     write(connection, key)
                 self.acknowledged.add(key)
-                self.wrote[thread] = self.now()
+                self.writes[thread] += 1
             except exc.DBAPIError as error:
                 # One that has lost to another is tried again.
                 if error.orig is None or error.orig.args[0] not in (LOCK_TIMEOUT, DEADLOCK):
-                    self.failed[thread] = self.now()
+                    self.writes = [0] * THREADS
             time.sleep(0.02)
 
-    def late(self, times: dict[int, float]) -> int:
-        return sum(at > SECONDS - SETTLED for at in times.values())
+
+def keep_writing(*groups: Clients) -> bool:
+    """Waits until every thread has written repeatedly without a failure."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    for clients in groups:
+        clients.writes = [0] * THREADS
+    while any(min(clients.writes) < WRITES for clients in groups):
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(0.05)
+    return True
 
 
 def insert(connection: Connection, key: str) -> None:
@@ -71,13 +78,13 @@ def transfer(connection: Connection, key: str) -> None:
     connection.execute(text("UPDATE account SET balance = balance + :amount WHERE id = :target"), booking)
 
 
-def long_transaction(engine: Engine) -> None:
+def long_transaction(engine: Engine, failed_over: threading.Event) -> None:
     """Is open while the writer changes."""
     try:
         with engine.begin() as connection:
             for number in range(LONG):
                 connection.execute(text("INSERT INTO batch VALUES (:number)"), {"number": number})
-            time.sleep(SECONDS / 2)
+            failed_over.wait()
             connection.execute(text("INSERT INTO batch VALUES (:number)"), {"number": LONG})
     except exc.SQLAlchemyError:
         pass
@@ -103,22 +110,28 @@ def main() -> None:
         connection.execute(text("CREATE TABLE booking (id CHAR(36) PRIMARY KEY, amount INT, source INT, target INT)"))
         accounts = [{"id": number, "balance": BALANCE} for number in range(ACCOUNTS)]
         connection.execute(text("INSERT INTO account VALUES (:id, :balance)"), accounts)
-    pool, transfers = Clients(engine), Clients(engine)
-    threads = [threading.Thread(target=long_transaction, args=(engine,))]
+    failed_over, stopped = threading.Event(), threading.Event()
+    pool, transfers = Clients(engine, stopped), Clients(engine, stopped)
+    threads = [threading.Thread(target=long_transaction, args=(engine, failed_over))]
     for number in range(THREADS):
         threads.append(threading.Thread(target=pool.work, args=(number, insert)))
         threads.append(threading.Thread(target=transfers.work, args=(number, transfer)))
     for thread in threads:
         thread.start()
-    time.sleep(SECONDS / 4)
-    if failover:
-        subprocess.run(failover, check=True, stdout=subprocess.DEVNULL)
+    try:
+        print("all threads write before the failover:", keep_writing(pool, transfers))
+        if failover:
+            subprocess.run(failover, check=True, stdout=subprocess.DEVNULL)
+        failed_over.set()
+        print("all threads write after the failover:", keep_writing(pool, transfers))
+    finally:
+        failed_over.set()
+        stopped.set()
     for thread in threads:
         thread.join()
     with engine.connect() as connection:
         for name, table, clients in (("pool", "seen", pool), ("transfers", "booking", transfers)):
             there = set(connection.scalars(text(f"SELECT id FROM {table}")))
-            print(f"{name}: {clients.late(clients.failed)} fail at the end, {clients.late(clients.wrote)} write")
             print(f"{name}: {len(clients.acknowledged - there)} acknowledged and missing")
             print(f"{name}: {len(there - clients.asked)} there that nobody asked for")
         print("transfers: sum", connection.scalar(text("SELECT SUM(balance) FROM account")))

@@ -1,0 +1,158 @@
+"""Runs one part of the comparison, and returns its report."""
+
+import argparse
+import concurrent.futures
+import re
+import statistics
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import concurrent_migrations
+import drivers
+import workloads
+from applications import applications, installed, installed_applications
+from cases import cases
+from report import Difference, Report, percent
+from servers import KEPT, Borealis, MySql, apart, data_template, mysql_home, server_pair
+from suites import SUITES, Outcome, Tools, compare_outcomes
+from tools import TITLE, installed_tools, use_tools
+
+SCRIPT_WORKERS = 2
+
+
+def play_answers(_tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+    """Plays each file of recorded answers. If MySQL disagrees with one, the file is wrong."""
+    import answers
+
+    paths = sorted(answers.FILES.rglob("*.slt"))
+    wrong = {str(path.relative_to(answers.FILES)): answers.play(server.login, path) for path in paths}
+    failed = {name for name, differences in wrong.items() if differences}
+    log.write_text("\n\n".join(line for differences in wrong.values() for line in differences))
+    if failed and server.name == MySql.name:
+        raise SystemExit(f"MySQL does not give the recorded answers of {sorted(failed)}; see {log}")
+    return Outcome(len(wrong) - len(failed), failed)
+
+
+SUITES["answers"] = ("statements with recorded MySQL results, in node/sql/executor/answers", play_answers)
+SUITES["applications"] = (
+    "Hibernate, Flyway, Liquibase, Flowable, Keycloak, WordPress, Ghost and Directus, run by test programs",
+    applications,
+)
+SUITES["tools"] = (TITLE, use_tools)
+SUITES["cases"] = ("queries from clients, BI tools, migrations, dumps and monitors", cases)
+# The parts in the order of the page, and their titles there.
+TITLES = {
+    "statements": "MariaDB's own test suite",
+    **{part: workload.title for part, workload in workloads.WORKLOADS.items()},
+    **{part: title for part, (title, _) in SUITES.items()},
+    "privileges": "the privilege matrix: sets of grants against statements and system tables",
+    "drivers": drivers.TITLE,
+    "migrations": concurrent_migrations.TITLE,
+    "binary-log": "binary log readers under writer kills, in both modes",
+}
+
+
+def say(text: str) -> None:
+    print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)
+
+
+def play_scripts(names: Sequence[str], seconds: int) -> list[tuple[int, list[Difference]]]:
+    import statements
+
+    with server_pair(is_small=True, has_fixed_plans=True) as pair:
+        # One statement may take a sixth of its script's time.
+        servers = [statements.Server(one.login, one.revive, max(seconds // 6, 10)) for one in pair]
+        return [statements.play(name, servers, seconds) for name in names]
+
+
+def run_statements(tools: Tools, only: str, seconds: int) -> Report:
+    tools.scripts()
+    every = Path(__file__).with_name("scripts.txt").read_text().split()
+    names = [name for name in every if re.search(only, name)]
+    if not names:
+        raise SystemExit(f"--only {only}: no script in compat/scripts.txt has such a name")
+    say(f"statements: {len(names)} scripts")
+    data_template(mysql_home(KEPT))
+    with concurrent.futures.ProcessPoolExecutor(SCRIPT_WORKERS) as workers:
+        shares = [workers.submit(play_scripts, names[at::SCRIPT_WORKERS], seconds) for at in range(SCRIPT_WORKERS)]
+        scripts = [script for share in shares for script in share.result()]
+    identical = sum(count for count, _ in scripts)
+    differences = [one for _, found in scripts for one in found]
+    total = identical + len(differences)
+    median = statistics.median([count / (count + len(found)) for count, found in scripts if count or found] or [0])
+    sample = f"{len(names)} of {len(every)}" if names != every else len(names)
+    row = (
+        f"| {TITLES['statements']}, {sample} scripts | {identical:,} of {total:,} statements "
+        f"| {percent(identical, total)} (median script {100 * median:.1f} %) |"
+    )
+    return Report(row, total, differences)
+
+
+def run_suite(part: str, tools: Tools) -> Report:
+    title, suite = SUITES[part]
+    outcomes = []
+    with server_pair() as servers:
+        for server in servers:
+            say(f"{part} on {server.name}")
+            outcomes.append(suite(tools, server, KEPT / f"{part}-{server.name}.log"))
+    return compare_outcomes(title, *outcomes)
+
+
+def run_privileges(*, records: bool) -> Report:
+    import privileges
+
+    with server_pair(is_small=True) as (mysql, borealis):
+        say("privileges")
+        total, identical, differences = privileges.compare(mysql.login, borealis.login, records=records)
+    row = f"| {TITLES['privileges']} | {identical:,} of {total:,} pairs | {percent(identical, total)} |"
+    return Report(row, total, differences)
+
+
+def run_binary_log(tools: Tools, kills: int, seed: int, *, is_quick: bool) -> Report:
+    """Any difference ends the run."""
+    tools.install("mysql-replication==1.0.17")
+    import binary_log
+
+    compared, summary = binary_log.run(KEPT, kills, seed, is_quick=is_quick)
+    return Report(f"| {TITLES['binary-log']} | {summary} | 100.0 % |", compared)
+
+
+def run_isolated(part: str, tools: Tools) -> Report:
+    """Installs a part's programs, and runs them in a network namespace, because some would call other hosts."""
+    if part == "tools":
+        installed_tools(tools)
+    elif part == "migrations":
+        concurrent_migrations.install(tools)
+    else:
+        installed(tools)
+    if part == "applications":
+        installed_applications(tools)
+    with concurrent.futures.ProcessPoolExecutor(1, initializer=apart) as alone:
+        if part == "drivers":
+            return alone.submit(drivers.judge, tools, KEPT / "drivers.log").result()
+        if part == "migrations":
+            return alone.submit(concurrent_migrations.judge, tools).result()
+        return alone.submit(run_suite, part, tools).result()
+
+
+def case_count(part: str, options: argparse.Namespace) -> int:
+    workload = workloads.WORKLOADS[part]
+    return int(options.count or (workload.check_count if options.is_sample else workload.full_count))
+
+
+def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
+    if part == "statements":
+        return run_statements(tools, options.only, options.seconds or (900 if options.is_sample else 60))
+    if part in workloads.WORKLOADS:
+        say(f"{part}: {case_count(part, options)} cases, seed {options.seed}")
+        return workloads.run(part, options.seed, case_count(part, options))
+    if part == "privileges":
+        return run_privileges(records=not options.is_sample)
+    if part == "binary-log":
+        kills = options.count or (3 if options.is_sample else 20)
+        return run_binary_log(tools, kills, options.seed, is_quick=options.is_sample)
+    if part in ("applications", "tools", "drivers", "migrations"):
+        return run_isolated(part, tools)
+    return run_suite(part, tools)
