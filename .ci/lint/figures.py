@@ -84,6 +84,7 @@ def backed_figures() -> dict[str, list[str]]:
         "| Random statements |": cell(COMPATIBILITY, "random statements,", "Share"),
         "| Random statements with bound": cell(COMPATIBILITY, "random statements with bound parameters", "Share"),
         "| Random changes": cell(COMPATIBILITY, "random scripts of changes", "Share"),
+        "| Random scripts that start": cell(COMPATIBILITY, "random scripts that start", "Share"),
         "| Lock waits": cell(COMPATIBILITY, "random schedules of transactions on one writer", "Share"),
         "| The same across writers": cell(COMPATIBILITY, "random schedules across writers", "Share"),
         "| Tests of Django": cell(COMPATIBILITY, "Django", "Same result as MySQL", count=2),
