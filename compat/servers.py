@@ -106,7 +106,7 @@ class MySql:
             "--loose-default-authentication-plugin=mysql_native_password",
             "--local-infile=ON",
         ]
-        command += ["--innodb-flush-log-at-trx-commit=0", "--innodb-flush-method=nosync", "--innodb-doublewrite=OFF"]
+        command += ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"]
         command += [*self.options, "--mysqlx=OFF", "--log-error-verbosity=1"]
         with (self.directory / "log").open("a") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)

@@ -10,6 +10,7 @@ HikariCP#1971, laravel#33933), and drivers that connected again in the middle of
 (mysql2-aurora PR 10, sqlalchemy#5657).
 """
 
+import logging
 import random
 import subprocess
 import sys
@@ -91,6 +92,8 @@ def long_transaction(engine: Engine, failed_over: threading.Event) -> None:
 
 
 def main() -> None:
+    # The pool logs a traceback if the failover happens to close a connection that is being returned.
+    logging.getLogger("sqlalchemy.pool").setLevel(logging.CRITICAL)
     port, user, password, *failover = sys.argv[1:]
     address = URL.create("mysql+pymysql", user, password, "127.0.0.1", int(port))
     with create_engine(address).begin() as connection:
