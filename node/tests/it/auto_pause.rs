@@ -14,7 +14,7 @@ fn up(mode: &'static str) -> PlaygroundFixture {
 fn wait_until_paused(cluster: &PlaygroundFixture) {
     let state = cluster.wait_for("the pause", |state| state["auto_pause"]["stage"] == "Paused");
     assert!(members(&state, "instances").all(|one| one["pid"] == Value::Null), "{state}");
-    assert_eq!(state["health"]["state"], "healthy");
+    assert_eq!(cluster.printed_status()["health"]["state"], "healthy");
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn failovers_and_outages_are_reported() {
     let expected = format!("Killed the writer {old}.\n{new} is the new writer. The failover took ");
     assert!(printed.starts_with(&expected), "{printed}");
     assert_eq!(sql("INSERT INTO t VALUES (1); SELECT @@aurora_server_id").trim(), new);
-    let status = cluster.status();
+    let status = cluster.printed_status();
     assert_eq!(status["health"]["state"], "degraded");
     assert_eq!(status["targets"]["cluster"][0], new.as_str());
     assert!(members(&status, "storage").all(|node| node["http"].is_u64()));

@@ -2,8 +2,9 @@
 //! stopped at the end.
 
 use std::cell::RefCell;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::{Condvar, Mutex, Once};
@@ -25,7 +26,7 @@ const RESTORE_POINT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of concurrent clusters. Each has nine processes, and the smallest supported host has two
 /// cores.
-const CLUSTERS_MAX: usize = 2;
+const CLUSTERS_MAX: usize = 3;
 /// How much of a failed test's panic message is repeated at the end of its output.
 const PANIC_MESSAGE_CHARACTERS: usize = 400;
 /// How many lines of each log, and characters of each line, are printed for a failed test.
@@ -235,7 +236,24 @@ impl PlaygroundFixture {
         String::from_utf8(output.stdout).expect("it prints text")
     }
 
+    /// Returns the status without `health`. Tests poll it, so it comes from the control socket, not from a new
+    /// process.
     pub(crate) fn status(&self) -> Value {
+        let Ok(mut socket) = UnixStream::connect(self.data().join("control.sock")) else {
+            // The command explains why the playground is not running, and can reach a socket with a long path.
+            return self.printed_status();
+        };
+        socket.set_read_timeout(Some(DEFAULT_TIMEOUT)).expect("the timeout is not zero");
+        socket.write_all(b"\"status\"\n").expect("the playground reads requests");
+        let mut line = String::new();
+        BufReader::new(socket).read_line(&mut line).expect("the playground responds");
+        let mut response: Value = serde_json::from_str(&line).expect("the response is JSON");
+        assert!(response["status"].is_object(), "{line}");
+        response["status"].take()
+    }
+
+    /// Returns the output of `playground status -o json`.
+    pub(crate) fn printed_status(&self) -> Value {
         serde_json::from_str(&self.playground(&["status", "-o", "json"])).expect("status prints JSON")
     }
 

@@ -290,8 +290,8 @@ fn tables_left_in_need_of_repair_are_in_the_status_until_they_are_repaired() {
     }
     let cluster =
         PlaygroundFixture::from_snapshot(&text_of("stored.yaml"), &file("352d208-mixed.snapshot.xz"));
-    let status = cluster.wait_for("a warning", |status| status["table_warnings"].is_array());
-    assert_eq!(status["health"]["state"], "degraded");
+    cluster.wait_for("a warning", |status| status["table_warnings"].is_array());
+    assert_eq!(cluster.printed_status()["health"]["state"], "degraded");
     let warning = "Table 'app.menu' needs repair.";
     assert!(cluster.playground(&["status"]).contains(warning));
     assert!(cluster.http(&cluster.writer(), "/v1/status").contains(warning));
@@ -302,7 +302,7 @@ fn tables_left_in_need_of_repair_are_in_the_status_until_they_are_repaired() {
         query_value(&mut client, "SELECT SUM(reactions.id) FROM menu JOIN reactions USING (emoji)"),
         2 + 3
     );
-    cluster.wait_for("no warning", |status| status["health"]["state"] == "healthy");
+    cluster.wait_for("no warning", |_| cluster.printed_status()["health"]["state"] == "healthy");
 }
 
 #[test]
