@@ -15,6 +15,9 @@ FULL ?=
 ONLY ?=
 N ?=
 SKIP ?=
+PARTS ?=
+COUNT ?=
+MINUTES ?=
 PROFILE ?=
 $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
 stage := .ci/stage.py
@@ -22,7 +25,8 @@ stage := .ci/stage.py
 build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release,-p workspace-features)
 tests := cargo test --workspace --quiet --no-fail-fast
 # The test targets come from the file names, so that no new one is left out. Those named `it` start servers.
-test_directories := $(patsubst %/Cargo.toml,%/tests,$(wildcard */Cargo.toml node/*/Cargo.toml node/*/*/Cargo.toml))
+crates := $(wildcard */Cargo.toml node/*/Cargo.toml node/*/*/Cargo.toml)
+test_directories := $(crates:/Cargo.toml=/tests)
 test_files := $(wildcard $(test_directories:=/*.rs) $(test_directories:=/*/main.rs))
 test_targets := $(sort $(basename $(notdir $(test_files:/main.rs=))))
 unit_tests := $(tests) --lib --bins $(addprefix --test ,$(filter-out it simulation,$(test_targets)))
@@ -37,10 +41,12 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 # PREBUILT=1 uses the binary that is already in the target directory.
-playground: ## Build borealis-node and run the cluster of MANIFEST until Ctrl-C; PROFILE=release builds for load tests
+playground: playground-build ## Build borealis-node and run the cluster of MANIFEST until Ctrl-C; PROFILE=release builds for load tests
+	@$(TARGET)/$(or $(PROFILE),debug)/borealis-node playground up -f $(MANIFEST)
+
+playground-build:
 	@.ci/setup build
 	@$(if $(PREBUILT),true,$(call build,debug) -p node --bin borealis-node)
-	@$(TARGET)/$(or $(PROFILE),debug)/borealis-node playground up -f $(MANIFEST)
 
 # Building the image's binary on the host reuses the build of `make playground`, but needs Cargo and Debian's packages.
 BUILDER ?= $(shell command -v cargo >/dev/null && [ -e /etc/debian_version ] && echo host || echo container)
@@ -94,9 +100,18 @@ workspace:
 test: ## Run the Rust tests, except the stress tests
 	@.ci/setup test
 	@$(stage) build 3000 $(MAKE) workspace
-	@$(stage) unit-tests 1500 $(unit_tests)
-	@$(stage) simulation-tests 600 $(simulation_tests)
-	@$(stage) integration-tests 1500 $(tests) --test it -- --skip stress::
+	@echo "The unit, simulation and integration tests run at once. Each group prints its output when it ends."
+	@$(MAKE) --jobs --keep-going --output-sync unit-tests simulation-tests integration-tests
+
+unit-tests:
+	@$(stage) $@ 1800 $(unit_tests)
+
+simulation-tests:
+	@$(stage) $@ 1800 $(simulation_tests)
+
+# These tests spend much of their time waiting, so they get more threads than a small host has cores.
+integration-tests:
+	@$(stage) $@ 1800 $(tests) --test it -- --skip stress:: --test-threads 3
 
 test-crate: ## Run the tests of CRATE whose names contain ONLY, without building the other crates' tests
 	$(if $(CRATE),,$(error name a crate, such as CRATE=node-sql))
@@ -145,6 +160,15 @@ check-gen: workspace ## Fail if a generated file is out of date
 check-interfaces: workspace ## Fail if a released flag, CRD field, metric or JSON key is gone
 	@python3 e2e/interfaces/released.py
 
+release-check: workspace ## Run the long checks that are due, and record the results; PARTS=names selects some, and MINUTES=N limits the time
+	@.ci/parts.py release --parts "$(PARTS)" $(if $(MINUTES),--seconds $$((60 * $(MINUTES))))
+
+explore: workspace ## Run the simulation, the fuzzers and the generators on fresh seeds for MINUTES=10; ONLY=names selects some
+	@.ci/seeds.py explore --only "$(ONLY)" --seconds $$((60 * $(or $(MINUTES),10)))
+
+seeds-test: workspace ## Replay the seeds that have failed before, from .ci/seeds.txt
+	@.ci/seeds.py replay
+
 volume: workspace ## Save a volume of this build, with queries and results, for the tests of later releases
 	@node/tests/released/make.sh $(NODE)
 
@@ -167,15 +191,21 @@ fuzz: ## Fuzz the SQL engine and the MySQL protocol for SECONDS=N each; SEED=x r
 	@last=$$(mktemp); FUZZ_LAST=$$last FUZZ_SECONDS=$(SECONDS) SEED=$(SEED) $(tests) --lib --test it -- --nocapture fuzz \
 	  || { echo "the last statement:"; cat $$last; rm $$last; exit 1; }; rm $$last
 
+properties-test: ## Run the unit tests of the crates that have property tests; SEED=x selects other cases
+	PROPTEST_RNG_SEED=$(or $(SEED),1) cargo test --quiet --lib -p workspace-features \
+	  $(shell grep -l '^proptest' $(crates) | xargs sed -n 's/^name = "\(node-.*\)"/-p \1/p')
+
 slow-test: ## Run the integration tests with the full number of rounds; ONLY=words selects tests
 	@.ci/setup test stress
 	RUN_SLOW_TESTS=1 $(tests) --test it -- --nocapture $(ONLY)
 
 ##@ End-to-end tests without Kubernetes
 
-# The rotation runs Compose and the Testcontainers libraries.
-suites: container_options := --no-libraries
-suites: container-test compat-check aws-test console-test store-test pools-test checker docs-test charts-test ## Run the suites that CI runs in this group
+suites: compat-check playground-suites ## Run the suites that CI runs in this group
+
+# The part `testcontainers` runs Compose and the Testcontainers libraries.
+playground-suites: container_options := --no-libraries
+playground-suites: container-test aws-test console-test store-test pools-test checker docs-test charts-test
 
 suite-tools: workspace
 	@.ci/setup e2e
@@ -214,11 +244,14 @@ bugs-test: suite-tools ## Check that `playground test` finds the bugs of e2e/bug
 	@npm install --silent --no-audit --no-fund --no-package-lock --prefix e2e/buggy
 	@go -C e2e/buggy vet . && go -C e2e/buggy build -o $(abspath $(TARGET))/buggy/bank .
 	@$(stage) $@ 2300 $(TARGET)/buggy/bin/python -u e2e/buggy/check_verdicts.py $(TARGET) $(ONLY)
-	@$(if $(ONLY),,$(stage) $@-tutorial 600 e2e/docs.sh docs/tutorials/finding-bugs.md)
+	@$(if $(ONLY),,$(MAKE) bugs-tutorial-test)
+
+bugs-tutorial-test: suite-tools
+	@$(stage) $@ 600 e2e/docs.sh docs/tutorials/finding-bugs.md
 
 checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
-	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 MYSQL_HOME=
-	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 MYSQL_HOME=
+	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 SEED=1 MYSQL_HOME=
+	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 SEED=1 MYSQL_HOME=
 
 docs-test: suite-tools book ## Run the commands of the README, the quickstart and the multi-master tutorial as they are written
 	@$(stage) $@ 600 e2e/docs.sh
@@ -232,8 +265,8 @@ sdks-test: suite-tools ## Test the Data API and IAM tokens with the AWS SDKs for
 	@.ci/setup lint go:golang javac:default-jdk mvn:maven
 	@$(stage) $@ 900 e2e/aws.sh sdks
 
-terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); needs micromamba
-	@e2e/aws.sh terraform
+terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); ONLY=file selects one file of e2e/aws; needs micromamba
+	@e2e/aws.sh terraform $(ONLY)
 
 packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
 	@e2e/packages.sh target/packages
@@ -256,10 +289,16 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 # The released name of restore-test.
 moments: restore-test
 
-compat: suite-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations
+compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations
+	@python3 compat $(if $(PARTS),--parts $(PARTS))
+
+compat-part: suite-tools ## Fail if the comparisons of PARTS find an unknown difference; SEED=x and COUNT=N generate other cases
+	$(if $(PARTS),,$(error name a comparison, such as PARTS=random))
+	@python3 compat --check --parts $(PARTS) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
+
+compat-tools: suite-tools
 	@.ci/setup lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
 	@php --ri mysqli >/dev/null || .ci/setup mysqli:php-mysql
-	@python3 compat $(if $(PARTS),--parts $(PARTS))
 
 ##@ End-to-end tests on Kubernetes
 

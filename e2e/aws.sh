@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: aws.sh [boto3 | cli | terraform | sdks]
+# usage: aws.sh [boto3 | cli | terraform [FILE] | sdks]
 # Tests the AWS APIs with real clients: boto3, version 2 of the AWS CLI, Terraform and its provider (1.3 GB), or the SDKs for
 # Python, JavaScript, Go and Java. The clients are installed first. The tests then run in a network namespace that has only
 # a loopback interface, so that no request can reach Amazon.
@@ -39,6 +39,7 @@ case ${1:-boto3} in
     ;;
   terraform)
     tests=(test_terraform.py test_terraform_secrets.py)
+    [ -z "${2:-}" ] || tests=("$2")
     installed "$target/terraform" terraform=1.15.5 terraform-provider-aws=6.46.0
     export TERRAFORM_PLUGINS=$target/terraform/plugins
     ;;
@@ -54,7 +55,7 @@ case ${1:-boto3} in
     "$root/e2e/aws/sdks/build.sh" "$SDK_BUILD_DIR"
     ;;
   *)
-    echo "usage: $0 [boto3 | cli | terraform | sdks]" >&2
+    echo "usage: $0 [boto3 | cli | terraform [FILE] | sdks]" >&2
     exit 2
     ;;
 esac

@@ -153,7 +153,7 @@ find_kubernetes() {
 
 case ${groups[*]} in build | versions)
   [ "$(which_kubernetes)" = own ] || {
-    say "left out: this is for e2e/cluster"
+    [ "${groups[*]}" = build ] || skip "other Kubernetes versions run only on e2e/cluster"
     exit 0
   }
   others=()

@@ -1,4 +1,4 @@
-# The checks of .ci/run and its whole rotation as parallel jobs, and the tests that need Docker. The release workflow calls this one.
+# The checks of .ci/run and all parts of .ci/parts.toml as parallel jobs, and the tests that need Docker. The release workflow calls this one.
 name: ci
 on:
   push:
@@ -24,8 +24,8 @@ jobs:
         name: List the arguments of make for each job
         run: |
           {
-            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test' suites e2e
-            sed -nE 's/^[^# ]+ +[^ ]+ +//p' .ci/rotation.txt
+            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test seeds-test' suites e2e
+            .ci/parts.py targets
           } | jq --raw-input --null-input --raw-output '"targets=\([inputs])"' >>"$GITHUB_OUTPUT"
   check:
     name: ${{ matrix.targets }}
