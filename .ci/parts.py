@@ -302,6 +302,7 @@ def main() -> int:
     options = parser.parse_args()
     deadline = time.monotonic() + options.seconds
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     os.chdir(git("rev-parse", "--show-toplevel").strip())
     checkout = Checkout.load()
     check_kubernetes_sets(checkout.parts)
