@@ -34,9 +34,12 @@ RECORD_HEADER = """\
 """
 # A part lists the code that it is about, but runs much more. An older pass therefore does not count for a release.
 RELEASE_AGE_MAX = dt.timedelta(days=30)
-# A part fails if it takes this many times longer than expected, plus the time to install its tools.
+# A part is stopped, and fails, if it takes this many times longer than expected, plus the time to install its tools.
 TIMEOUT_FACTOR = 3
 INSTALL_SECONDS = 900
+# If the run's time limit stops a part earlier, the part fails only when it has been running for this much longer.
+OVERRUN_FACTOR = 2
+OVERRUN_SECONDS = 300
 HISTORY_COMMITS = 1000
 LOG_LINES = 100
 
@@ -71,6 +74,8 @@ class Part:
     make: str
     minutes: float
     files: frozenset[str]
+    # The covered files that each of the part's paths matches.
+    paths: list[frozenset[str]]
     digest: str
     result: Result | None
 
@@ -142,10 +147,18 @@ def match_files(patterns: list[str], groups: dict[str, frozenset[str]], files: l
     return frozenset(matched)
 
 
+def read_recipes(arguments: str) -> str:
+    """Returns the Makefile's variables, and the rules of the targets among the arguments."""
+    variables, _, rules = Path("Makefile").read_text().partition("\n##@")
+    targets = "|".join(re.escape(word) for word in arguments.split())
+    return variables + "".join(re.findall(rf"^(?:{targets}):.*\n(?:[\t#].*\n)*", rules, re.MULTILINE))
+
+
 @dataclasses.dataclass
 class Checkout:
     parts: list[Part]
     budget_seconds: int
+    longest_seconds: int
 
     @classmethod
     def load(cls) -> Self:
@@ -161,16 +174,18 @@ class Checkout:
         for name, definition in definitions["parts"].items():
             if set(definition) != {"make", "minutes", "paths"}:
                 raise PartsError(f"{DEFINITIONS}: the part {name} needs exactly the keys make, minutes and paths")
-            covered = match_files(definition["paths"], groups, files)
-            digest = hashlib.sha256(definition["make"].encode())
+            make, patterns = definition["make"], definition["paths"]
+            covered = match_files(patterns, groups, files)
+            paths = [match_files([path], groups, files) & covered for path in patterns if not path.startswith("!")]
+            digest = hashlib.sha256((make + read_recipes(make)).encode())
             for file in sorted(covered | shared):
                 digest.update(file.encode() + hashes[file])
-            make, minutes = definition["make"], definition["minutes"]
-            parts.append(Part(name, make, minutes, covered, digest.hexdigest()[:16], results.get(name)))
+            minutes, result = definition["minutes"], results.get(name)
+            parts.append(Part(name, make, minutes, covered, paths, digest.hexdigest()[:16], result))
         required = match_files(definitions["required_paths"], groups, files)
         if uncovered := required.difference(*(part.files for part in parts)):
             raise PartsError(f"{DEFINITIONS}: no part covers {', '.join(sorted(uncovered)[:10])}")
-        return cls(parts, 60 * definitions["ci_minutes"])
+        return cls(parts, 60 * definitions["ci_minutes"], 60 * definitions["ci_longest_minutes"])
 
     def find(self, names: list[str]) -> list[Part]:
         by_name = {part.name: part for part in self.parts}
@@ -183,17 +198,22 @@ class Checkout:
         log = git("log", f"--max-count={HISTORY_COMMITS}", "--no-renames", "--name-only", "--format=%x00")
         changes = [list_uncommitted_files(), *(set(commit.splitlines()) for commit in log.split("\0")[1:])]
 
-        def rank(part: Part) -> tuple[int, int, int, dt.date]:
-            last_run = part.result.date if part.result else dt.date.min
+        def rank(part: Part) -> tuple[int, int, int, dt.date, str]:
+            # The digest breaks ties differently after each change, so that equal parts take turns.
+            turn = part.result.date if part.result else dt.date.min, part.digest
             if not part.is_due:
-                return 2, 0, 0, last_run
-            newest = next((index for index, files in enumerate(changes) if files & part.files), len(changes))
-            # Of two parts that cover a change, the one with fewer files is more likely to be about it.
-            return 0 if part.has_failed else 1, newest, len(part.files), last_run
+                return 2, 0, 0, *turn
+            for age, changed in enumerate(changes):
+                # A part that names a few files is more likely to be about them than one that names their layer.
+                if sizes := [len(files) for files in part.paths if files & changed]:
+                    return 0 if part.has_failed else 1, age, min(sizes), *turn
+            return 0 if part.has_failed else 1, len(changes), 0, *turn
 
-        selected, seconds_left = [], self.budget_seconds
+        selected: list[Part] = []
+        seconds_left = self.budget_seconds
         for part in sorted(self.parts, key=rank):
-            if part.expected_seconds <= seconds_left:
+            is_first_due = part.is_due and not selected
+            if part.expected_seconds <= (self.longest_seconds if is_first_due else seconds_left):
                 selected.append(part)
                 seconds_left -= part.expected_seconds
         return selected
@@ -201,8 +221,7 @@ class Checkout:
 
 def run_part(part: Part, seconds_left: float) -> bool | None:
     """Returns whether the part passed, or None if there was not enough time to find out."""
-    timeout = TIMEOUT_FACTOR * part.expected_seconds + INSTALL_SECONDS
-    limit = int(min(timeout, seconds_left - GRACE_SECONDS))
+    limit = int(min(TIMEOUT_FACTOR * part.expected_seconds + INSTALL_SECONDS, seconds_left - GRACE_SECONDS))
     if limit < max(1, part.expected_seconds):
         return None
     log = Path(os.environ.get("CARGO_TARGET_DIR", "target"), "ci", f"part-{part.name}.log")
@@ -227,11 +246,10 @@ def run_part(part: Part, seconds_left: float) -> bool | None:
             process.terminate()
             process.wait()
             raise
-    if code == TIMEOUT_EXIT_CODE and limit < timeout:
-        print(f"=== part-{part.name}: stopped at the time limit of this run", flush=True)
-        return None
     lines = log.read_text(errors="replace").splitlines()
     print(*lines[-1 if code == 0 else -LOG_LINES :], sep="\n", flush=True)
+    if code == TIMEOUT_EXIT_CODE and limit < OVERRUN_FACTOR * part.expected_seconds + OVERRUN_SECONDS:
+        return None
     return code == 0
 
 
@@ -255,13 +273,16 @@ def print_plan(checkout: Checkout, selected: list[Part]) -> int:
     return 0
 
 
-def run_for_ci(checkout: Checkout, selected: list[Part], deadline: float) -> int:
+def run_for_ci(checkout: Checkout, named: list[Part], deadline: float) -> int:
+    selected = named or checkout.select()
     outcomes = {part.name: run_part(part, deadline - time.monotonic()) for part in selected}
     due = [part for part in checkout.parts if part.is_due and outcomes.get(part.name) is None]
     print_parts("still due; `make release-check` runs them", due)
-    if failed := [name for name, has_passed in outcomes.items() if has_passed is False]:
-        print(f"--- failed in this run: {' '.join(failed)}")
-    return 1 if failed else 0
+    unfinished = [part for part in selected if outcomes[part.name] is None]
+    print_parts("not finished within the time limit", unfinished)
+    failed = [part for part in selected if outcomes[part.name] is False]
+    print_parts("failed in this run", failed)
+    return 1 if failed or (named and unfinished) else 0
 
 
 def find_clean_commit() -> str:
@@ -312,8 +333,9 @@ def main() -> int:
     if options.command == "targets":
         print(*(part.make for part in named or checkout.parts), sep="\n")
         return 0
-    selected = named or checkout.select()
-    return print_plan(checkout, selected) if options.command == "plan" else run_for_ci(checkout, selected, deadline)
+    if options.command == "ci":
+        return run_for_ci(checkout, named, deadline)
+    return print_plan(checkout, named or checkout.select())
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from pathlib import Path
 TOOLS = Path(__file__).resolve().parents[1]
 DEFINITIONS = """
 ci_minutes = 2
+ci_longest_minutes = 3
 shared_paths = ["Cargo.lock"]
 required_paths = ["src", "!@tests"]
 [groups]
@@ -30,12 +31,13 @@ paths = ["chart"]
 [parts.long]
 make = "long"
 minutes = 3
-paths = ["src/sql", "src/storage"]
+paths = ["src/s*", "!@tests"]
 """
 # A check runs the file that it covers.
 MAKEFILE = """
 ONLY ?=
 .PHONY: chart
+##@ Checks
 sql storage:
 \t@echo $@$(ONLY) >>target/ran; sh src/$@
 chart:
@@ -122,6 +124,15 @@ class RepositoryTest(unittest.TestCase):
         self.commit({"chart": "true # changed"})
         assert self.parts("ci")[:2] == (0, ["chart", "long"])
 
+    def test_part_over_the_budget_runs_alone_if_it_is_first(self):
+        self.pass_all(minutes=3)
+        assert self.parts("ci")[:2] == (0, [])
+        self.commit({"src/sql": "true # changed"})
+        assert self.parts("ci")[:2] == (0, ["sql"])
+        self.pass_all(minutes=4)
+        self.commit({"src/sql": "true # changed again"})
+        assert self.parts("ci")[:2] == (0, [])
+
     def test_failure_stays_until_it_is_fixed(self):
         self.pass_all(minutes=2)
         self.commit({"src/sql": "false"})
@@ -141,6 +152,8 @@ class RepositoryTest(unittest.TestCase):
         self.commit({"src/sql_tests": "changed", "README.md": "new"})
         assert self.parts("release")[:2] == (0, [])
         self.commit({".ci/parts.toml": DEFINITIONS.replace('make = "chart"', 'make = "chart N=2"')})
+        assert self.parts("release")[:2] == (0, ["chart"])
+        self.commit({"Makefile": MAKEFILE.replace("sh chart", "sh -e chart")})
         assert self.parts("release")[:2] == (0, ["chart"])
         self.commit({"Cargo.lock": "changed"})
         assert len(self.parts("release")[1]) == 4
@@ -168,9 +181,11 @@ class RepositoryTest(unittest.TestCase):
     def test_part_that_reaches_the_time_limit_stays_due(self):
         self.pass_all(minutes=0)
         self.commit({"chart": "sleep 600"})
-        code, ran, output = self.parts("ci", "--parts", "chart", "--seconds", "33")
+        code, ran, output = self.parts("ci", "--seconds", "33")
         assert (code, ran) == (0, ["chart"])
-        assert "\nchart " in output.partition("still due")[2]
+        assert "\nchart " in output.partition("still due")[2].partition("not finished")[0]
+        assert "\nchart " in output.partition("not finished")[2]
+        assert self.parts("ci", "--parts", "sql", "--seconds", "1")[:2] == (1, [])
         assert self.parts("release", "--seconds", "1")[:2] == (1, [])
 
     def test_no_result_is_recorded_for_other_code_than_the_commit(self):
