@@ -1,5 +1,7 @@
 //! Encoding and bounds-checked decoding of the protocol's integers and strings.
 
+use node_sql_types::length_encoding::put_lenenc;
+
 /// Error for a packet that is truncated or inconsistent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed packet")]
@@ -71,24 +73,6 @@ impl<'a> PayloadReader<'a> {
     /// terminate the last field.
     pub(crate) fn read_until_nul_or_end(&mut self) -> &'a [u8] {
         self.nul_terminated().unwrap_or_else(|_| self.rest())
-    }
-}
-
-pub(crate) fn put_lenenc(out: &mut Vec<u8>, value: u64) {
-    match value {
-        0..=250 => out.push(value as u8),
-        251..=0xffff => {
-            out.push(0xfc);
-            out.extend_from_slice(&(value as u16).to_le_bytes());
-        }
-        0x1_0000..=0xff_ffff => {
-            out.push(0xfd);
-            out.extend_from_slice(&(value as u32).to_le_bytes()[..3]);
-        }
-        _ => {
-            out.push(0xfe);
-            out.extend_from_slice(&value.to_le_bytes());
-        }
     }
 }
 

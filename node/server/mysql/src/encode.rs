@@ -2,9 +2,10 @@
 
 use std::io::Write;
 
+use node_sql_types::length_encoding::put_lenenc;
 use node_sql_types::types::{format_double, format_float};
 
-use crate::codec::{put_lenenc, put_lenenc_bytes};
+use crate::codec::put_lenenc_bytes;
 use crate::constants::status;
 use crate::constants::{capability, column_flag, column_type};
 use crate::error::MysqlError;

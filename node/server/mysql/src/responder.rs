@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_locks::memory_budget::MemoryReservation;
+use node_sql_types::length_encoding::put_lenenc;
 
 use crate::client::PostCommandAction;
-use crate::codec::put_lenenc;
 use crate::constants::{capability, status};
 use crate::encode::{
     ColumnFormat, put_binary_row, put_text_row, write_column, write_end, write_error, write_ok,

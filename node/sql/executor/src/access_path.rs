@@ -101,7 +101,8 @@ pub(crate) struct AccessPath {
     pub(crate) is_ordered: bool,
     /// Whether SQLite sorts the rows that the scan returns.
     pub(crate) needs_sort: bool,
-    /// The index that the scan reads instead, unless its own ranges are nearly empty.
+    /// An index that has the order of ORDER BY. In `WHERE a > 0 ORDER BY b LIMIT 1 FOR UPDATE`, the scan reads the
+    /// index on `b`, unless it finds at its start that the index on `a` has very few matching rows.
     pub(crate) ordering_index: Option<OrderingIndex>,
 }
 
@@ -311,9 +312,14 @@ pub(crate) fn choose_access_plan(
 
 /// Returns the indexes that can serve a scan, with their positions.
 fn usable_indexes(table: &TableDef) -> impl Iterator<Item = (u8, &IndexDef)> {
+    searchable_indexes(table).filter(|(_, index)| index.is_ordered())
+}
+
+/// Like [`usable_indexes`], but also returns those that do not have one entry for each row.
+fn searchable_indexes(table: &TableDef) -> impl Iterator<Item = (u8, &IndexDef)> {
     (0..ROWS_BY_HIDDEN_KEY)
         .zip(&table.indexes)
-        .filter(|(_, index)| index.is_ordered() && !index.invisible && table.has_current_sort_order(index))
+        .filter(|(_, index)| !index.invisible && table.has_current_sort_order(index))
 }
 
 /// Returns the primary key's first column if it sorts the equal entries of an index. It is searched only for a range.
@@ -358,12 +364,8 @@ impl ScanPlanner<'_> {
     /// Returns the multi-valued indexes with conditions on all parts up to the array. A row with an empty array has no
     /// entry, so the earlier parts alone are not enough.
     fn array_searches(self) -> impl Iterator<Item = IndexCandidate> {
-        let table = self.table;
-        let is_usable =
-            |index: &IndexDef| index.indexes_array && !index.invisible && table.has_current_sort_order(index);
-        (0..ROWS_BY_HIDDEN_KEY)
-            .zip(&table.indexes)
-            .filter(move |(_, index)| is_usable(index))
+        searchable_indexes(self.table)
+            .filter(|(_, index)| index.indexes_array)
             .map(move |(position, index)| self.match_constraints(index, position))
             .filter(move |it| {
                 it.equal.last().is_some_and(|at| self.constraints[*at].op == ConstraintOp::IsNot)

@@ -318,6 +318,8 @@ impl<'a> DdlExecutor<'a> {
                 wait_if_table_being_populated(&decode(&row)?)?;
                 return Ok(true);
             }
+            // The rules for replicas, including those for foreign keys, depend on this flag.
+            table.is_logged = table.temporary.is_none() && is_logging(txn)?;
             for key in table.foreign_keys.clone() {
                 executor.register_with_parent_table(txn, &table, &key)?;
             }
@@ -327,7 +329,6 @@ impl<'a> DdlExecutor<'a> {
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
-            table.is_logged = table.temporary.is_none() && is_logging(txn)?;
             table.created = u64::try_from(executor.now_micros / 1_000_000).unwrap_or(0);
             executor.catalog_session().create_table(txn, table, executor.filled_by.as_deref())?;
             Ok(false)

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use node_sql_catalog::plan::{ExplainStatement, ExplainTable};
+use node_sql_frontend::SORTED_ROWS_ALIAS;
 use node_sql_parser::ast::ExplainFormat;
 use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
@@ -43,6 +44,10 @@ impl ExplainQueryBlock {
     }
 }
 
+fn is_sorting_subquery(alias: &str) -> bool {
+    alias.strip_prefix(SORTED_ROWS_ALIAS).is_some_and(|number| number.parse::<usize>().is_ok())
+}
+
 /// Groups the lines of SQLite's query plan into query blocks (one per SELECT), outermost first.
 fn query_blocks(plan: &[QueryPlanRow], shown: &[ExplainTable]) -> Vec<ExplainQueryBlock> {
     let mut blocks = vec![ExplainQueryBlock::new("SIMPLE")];
@@ -52,6 +57,7 @@ fn query_blocks(plan: &[QueryPlanRow], shown: &[ExplainTable]) -> Vec<ExplainQue
         let mut at = block_of_line.get(parent).copied().unwrap_or(0);
         let words: Vec<&str> = detail.split(' ').collect();
         let within = match words[..] {
+            ["CO-ROUTINE" | "MATERIALIZE", name, ..] if is_sorting_subquery(name) => None,
             ["CO-ROUTINE" | "MATERIALIZE", name, ..] => {
                 derived.insert(name.to_owned(), blocks.len() + 1);
                 Some("DERIVED")
@@ -70,6 +76,7 @@ fn query_blocks(plan: &[QueryPlanRow], shown: &[ExplainTable]) -> Vec<ExplainQue
         block_of_line.insert(*id, at);
         match words[..] {
             ["SCAN", "CONSTANT", "ROW"] => {}
+            ["SCAN", name, ..] if is_sorting_subquery(name) => {}
             ["SCAN" | "SEARCH", name, ..] => {
                 let scan = parse_table_access(name, detail, shown, &derived, blocks[at].tables.is_empty());
                 blocks[at].tables.push(scan);

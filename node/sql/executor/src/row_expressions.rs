@@ -6,7 +6,7 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{BindParameterSource, Query};
 use node_sql_catalog::schema::partitions::any_partition_predicate;
-use node_sql_frontend::{translate_for_column, translate_row_expression};
+use node_sql_frontend::{TranslateContext, translate_for_column, translate_row_expression};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::Value;
@@ -48,20 +48,15 @@ impl RowExpressions {
         let translate = |text: &str| {
             with_translate_context(&engine.context, catalog, |ctx| translate_row_expression(text, table, ctx))
         };
-        let for_column = |text: &str, column: &ColumnDef| {
-            with_translate_context(&engine.context, catalog, |ctx| {
-                translate_for_column(text, table, Some(column), ctx)
-            })
-        };
-        let (mut defaults, mut generated, mut checks) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut defaults, mut checks) = (Vec::new(), Vec::new());
         for (position, column) in table.columns.iter().enumerate() {
             if let Some(ColumnDefault::Expression(text)) = &column.default {
-                defaults.push((position, for_column(text, column)?));
-            }
-            if let Some(by) = &column.generated {
-                generated.push((position, for_column(&by.expression, column)?));
+                let translate =
+                    |ctx: &TranslateContext<'_>| translate_for_column(text, table, Some(column), ctx);
+                defaults.push((position, with_translate_context(&engine.context, catalog, translate)?));
             }
         }
+        let generated = translate_generated_columns(table, engine, catalog, |_| true)?;
         for check in table.checks.iter().filter(|check| check.enforced) {
             checks.push((check.name.clone(), translate(&check.expression)?));
         }
@@ -69,13 +64,8 @@ impl RowExpressions {
             Some((fits, value)) => Some((translate(&fits)?, translate(&value)?)),
             None => None,
         };
-        Ok(Some(Self {
-            defaults,
-            generated,
-            checks,
-            partition_check,
-            virtual_columns: VirtualColumns::new(table, engine)?,
-        }))
+        let virtual_columns = VirtualColumns::from_translated(table, engine, &generated);
+        Ok(Some(Self { defaults, generated, checks, partition_check, virtual_columns }))
     }
 
     pub(crate) fn reads_column(&self, position: usize) -> bool {
@@ -145,6 +135,23 @@ impl RowExpressions {
         }
         Ok(())
     }
+}
+
+/// Translates the generated columns that `is_needed` accepts, and returns each with its position.
+pub(crate) fn translate_generated_columns(
+    table: &Arc<TableDef>,
+    engine: &QueryEngine,
+    catalog: &dyn Catalog,
+    is_needed: impl Fn(&ColumnDef) -> bool,
+) -> SqlResult<Vec<(usize, Query)>> {
+    let mut queries = Vec::new();
+    for (position, column) in table.columns.iter().enumerate().filter(|(_, column)| is_needed(column)) {
+        let Some(by) = &column.generated else { continue };
+        let translate =
+            |ctx: &TranslateContext<'_>| translate_for_column(&by.expression, table, Some(column), ctx);
+        queries.push((position, with_translate_context(&engine.context, catalog, translate)?));
+    }
+    Ok(queries)
 }
 
 pub(crate) fn evaluate_on_row(engine: &QueryEngine, query: &Query, row: &[Value]) -> SqlResult<Value> {

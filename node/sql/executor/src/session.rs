@@ -277,7 +277,8 @@ impl Session {
         let hidden = of_index.map(|column| ColumnMeta::expression(column.name.clone(), column.ty.clone()));
         Ok(prepared.columns.into_iter().chain(hidden).collect())
     }
-    /// Runs a prepared statement. `declared_types` tells decimals and times from strings among the text values.
+    /// Runs a prepared statement. Decimals, dates and times all arrive as [`Value::Text`], so `declared_types` has the
+    /// type with which the client sent each value.
     ///
     /// # Errors
     ///

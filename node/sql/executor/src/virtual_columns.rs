@@ -1,19 +1,17 @@
-//! Computes the virtual columns that stored rows may lack ([`ColumnDef::is_computed_on_read`]).
+//! Computes the virtual columns that stored rows may lack (`ColumnDef::is_computed_on_read`).
 
 use std::sync::Arc;
 
 use node_sql_catalog::plan::{BindParameterSource, Query};
-use node_sql_frontend::translate_for_column;
 use node_sql_types::error::SqlResult;
-use node_sql_types::schema::ColumnDef;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 use node_tables::column_conversion::convert_silently;
 use node_tables::definition::TableDef;
 
-use crate::connection::{QueryEngine, with_translate_context};
+use crate::connection::QueryEngine;
 use crate::dml::{null_replacement, row_in_time_zone};
-use crate::row_expressions::evaluate_on_row;
+use crate::row_expressions::{evaluate_on_row, translate_generated_columns};
 
 /// The expressions of a table's computed columns, for one statement.
 pub(crate) struct VirtualColumns {
@@ -25,17 +23,23 @@ pub(crate) struct VirtualColumns {
 
 impl VirtualColumns {
     pub(crate) fn new(table: &Arc<TableDef>, engine: &QueryEngine) -> SqlResult<Self> {
-        let translate = |column: &ColumnDef| {
-            let Some(by) = column.generated.as_ref().filter(|_| column.is_computed_on_read) else {
-                return Ok(None);
-            };
-            with_translate_context(&engine.context, &engine.schema_view(), |ctx| {
-                translate_for_column(&by.expression, table, Some(column), ctx)
-            })
-            .map(Some)
-        };
-        let queries = table.columns.iter().map(translate).collect::<SqlResult<_>>()?;
-        Ok(Self { table: table.clone(), queries, zone: engine.context.session.lock().variables.zone() })
+        let catalog = engine.schema_view();
+        let generated =
+            translate_generated_columns(table, engine, &catalog, |column| column.is_computed_on_read)?;
+        Ok(Self::from_translated(table, engine, &generated))
+    }
+
+    /// Takes the expressions from the result of [`translate_generated_columns`].
+    pub(crate) fn from_translated(
+        table: &Arc<TableDef>,
+        engine: &QueryEngine,
+        generated: &[(usize, Query)],
+    ) -> Self {
+        let mut queries = vec![None; table.columns.len()];
+        for (position, query) in generated.iter().filter(|(at, _)| table.columns[*at].is_computed_on_read) {
+            queries[*position] = Some(query.clone());
+        }
+        Self { table: table.clone(), queries, zone: engine.context.session.lock().variables.zone() }
     }
 
     pub(crate) fn compute_all(&self, engine: &QueryEngine, row: &mut [Value]) -> SqlResult<()> {

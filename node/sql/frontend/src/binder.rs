@@ -10,7 +10,7 @@ use node_sql_functions::OperandInfo;
 use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, LockedTable, QualifiedName, TableRefId};
 use node_sql_parser::identifiers::canonical_database;
 use node_sql_parser::stored_program::LocalVariable;
-use node_sql_types::accounts::{AccountName, Privileges};
+use node_sql_types::accounts::Privileges;
 use node_sql_types::charset::replace_unrepresentable;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
@@ -26,6 +26,7 @@ use super::TranslateContext;
 use super::privileges::AccessedObjects;
 use super::scope::{Scope, SelectAliasPriority, qualified_name};
 use super::sql::{Sql, quote_identifier, sql};
+use crate::clause::Clause;
 use crate::dml::upsert::OnDuplicateKeyContext;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::operator_chains::OperatorChain;
@@ -33,8 +34,9 @@ use crate::expression::parameters::ParameterInference;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::expression::user_variables::VariableAssignments;
-use crate::expression::volatility::Volatility;
+use crate::expression::volatility::VolatileCalls;
 use crate::expression::windows::find_window_function;
+use crate::mode::BindMode;
 use crate::query::grouping::first_value_in_group;
 use crate::query::select::ColumnDependencies;
 
@@ -62,22 +64,12 @@ pub(crate) struct ViewBaseTableMapping {
     pub(crate) check_option_views: Vec<Arc<TableDef>>,
 }
 
-/// The GROUP BY terms of one level of a ROLLUP. Each level is a separate SELECT.
-#[derive(Clone)]
-pub(crate) struct RollupLevel {
-    /// The terms that are NULL at this level, with their SQL.
-    pub(crate) rolled_up: Vec<(Expr, Sql)>,
-    pub(crate) grouped: Vec<Expr>,
-    /// The number of scopes in the SELECT itself.
-    pub(crate) depth: usize,
-}
-
 /// Resolves the names and types of one statement and generates its SQL. A binder must not be reused after an
 /// error.
 pub(crate) struct Binder<'a> {
     pub(crate) ctx: &'a TranslateContext<'a>,
     pub(crate) input: BindInput<'a>,
-    pub(crate) mode: BindMode,
+    mode: BindMode,
     /// The expressions of functional indexes, each with its table's alias in SQLite and its hidden column's position.
     pub(crate) indexed_expressions: Vec<(Expr, String, usize)>,
     pub(crate) chain: OperatorChain,
@@ -86,9 +78,11 @@ pub(crate) struct Binder<'a> {
     pub(crate) scopes: Vec<Scope>,
     /// The scope of expressions that are not inside any query.
     pub(crate) root_scope: Scope,
+    /// The row whose columns are visible outside all scopes, in ON DUPLICATE KEY UPDATE or a table's own expression.
+    pub(crate) row_scope: Option<OnDuplicateKeyContext>,
     pub(crate) ctes: Vec<BoundCte>,
     pub(crate) parameters: ParameterInference,
-    pub(crate) volatility: Volatility,
+    pub(crate) volatility: VolatileCalls,
     /// A bit set of the query scopes whose columns have been referenced since the set was last cleared.
     pub(crate) referenced_scopes: u64,
     /// The LOCK TABLES entries that the statement has used. Each serves one table reference, which may be bound repeatedly.
@@ -127,33 +121,6 @@ impl BindOutput {
     }
 }
 
-/// The context that a caller sets before it binds a part of the statement, and restores afterwards.
-pub(crate) struct BindMode {
-    /// Inside a view: the default database at the time the view was created.
-    pub(crate) database: Option<Option<String>>,
-    /// Inside a view or stored program: the account whose privileges apply.
-    pub(crate) definer: Option<AccountName>,
-    /// The current nesting depth of views.
-    pub(crate) view_depth: usize,
-    /// The alias and definition of the outermost view being expanded.
-    pub(crate) outermost_view: Option<(String, Arc<TableDef>)>,
-    /// Set while binding a LOCAL CHECK OPTION, which ignores the WHERE clauses of underlying views.
-    pub(crate) local_check: bool,
-    /// The access mode for the tables of the current FROM clause.
-    pub(crate) access: TableAccess,
-    pub(crate) in_aggregate: bool,
-    /// Whether the next CASE is the CASE statement of a stored program, which compares like `=`.
-    pub(crate) is_case_statement: bool,
-    /// Whether the next logical operator is part of a condition that selects rows, and not of a computed value.
-    pub(crate) is_filter: bool,
-    /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
-    pub(crate) rollup: Option<RollupLevel>,
-    pub(crate) duplicate: Option<OnDuplicateKeyContext>,
-    pub(crate) target_tables: Vec<TargetTable>,
-    /// Whether tables are opened only for their definitions, so that LOCK TABLES does not apply.
-    pub(crate) metadata_only: bool,
-}
-
 /// The statement's source and the settings under which it is bound.
 pub(crate) struct BindInput<'a> {
     /// The source text, from which result column names are taken.
@@ -166,21 +133,13 @@ pub(crate) struct BindInput<'a> {
     pub(crate) trigger_table: Option<TableName>,
     /// The type of the variable or function result that receives the statement's value.
     pub(crate) assigned_type: Option<ColumnType>,
+    /// The position in `text` of a stored program's CASE statement, which compares like `=`.
+    pub(crate) case_statement: Option<usize>,
     /// For LOAD DATA: the column or variable that receives each input field.
     pub(crate) load_data_fields: Vec<IntoTarget>,
     pub(crate) only_full_group_by: bool,
     /// The collation of string literals (`collation_connection`).
     pub(crate) collation: Collation,
-}
-
-/// A table that the statement modifies, and that its subqueries therefore must not read.
-#[derive(Clone)]
-pub(crate) struct TargetTable {
-    pub(crate) id: u32,
-    pub(crate) alias: String,
-    /// The view through which the table is modified.
-    pub(crate) view: Option<Arc<TableDef>>,
-    pub(crate) statement: &'static str,
 }
 
 impl<'a> Binder<'a> {
@@ -193,32 +152,20 @@ impl<'a> Binder<'a> {
                 locals: Arc::default(),
                 trigger_table: None,
                 assigned_type: None,
+                case_statement: None,
                 load_data_fields: Vec::new(),
                 only_full_group_by: ctx.session.variables.sql_mode().contains(SqlMode::ONLY_FULL_GROUP_BY),
                 collation: ctx.session.variables.connection_collation(),
             },
-            mode: BindMode {
-                database: None,
-                definer: None,
-                view_depth: 0,
-                outermost_view: None,
-                local_check: false,
-                access: TableAccess::Snapshot,
-                in_aggregate: false,
-                is_case_statement: false,
-                is_filter: false,
-                rollup: None,
-                duplicate: None,
-                target_tables: Vec::new(),
-                metadata_only: false,
-            },
+            mode: BindMode::TOP_LEVEL,
+            row_scope: None,
             indexed_expressions: Vec::new(),
             output: BindOutput { cacheable: true, ..BindOutput::default() },
             scopes: Vec::new(),
             root_scope: Scope::new(),
             ctes: Vec::new(),
             parameters: ParameterInference::default(),
-            volatility: Volatility::default(),
+            volatility: VolatileCalls::default(),
             referenced_scopes: 0,
             locks_used: Vec::new(),
             chain: OperatorChain::default(),
@@ -227,6 +174,18 @@ impl<'a> Binder<'a> {
             random_calls: 0,
             operands: Vec::new(),
         }
+    }
+
+    pub(crate) fn mode(&self) -> &BindMode {
+        &self.mode
+    }
+
+    /// Binds a part of the statement in the given mode.
+    pub(crate) fn with_mode<T>(&mut self, mode: BindMode, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = std::mem::replace(&mut self.mode, mode);
+        let result = bind(self);
+        self.mode = outer;
+        result
     }
 
     /// Returns the scope of the innermost query.
@@ -414,10 +373,20 @@ impl<'a> Binder<'a> {
 
     /// Looks up a table or view, and fails if it does not exist.
     pub(crate) fn resolve_table(&self, name: &QualifiedName) -> SqlResult<Arc<TableDef>> {
+        // A view cannot see temporary tables.
+        self.resolve_table_or_permanent(name, self.mode.view_depth > 0)
+    }
+
+    /// Like [`Self::resolve_table`]. With `is_permanent`, a temporary table of that name is ignored.
+    pub(crate) fn resolve_table_or_permanent(
+        &self,
+        name: &QualifiedName,
+        is_permanent: bool,
+    ) -> SqlResult<Arc<TableDef>> {
         let database = self.resolve_database(name.database.as_deref())?;
-        let found = match self.mode.view_depth {
-            0 => self.ctx.catalog.table(&database, &name.name)?,
-            _ => self.ctx.catalog.permanent_table(&database, &name.name)?,
+        let found = match is_permanent {
+            false => self.ctx.catalog.table(&database, &name.name)?,
+            true => self.ctx.catalog.permanent_table(&database, &name.name)?,
         };
         let is_removed = self.engine_version().is_8_4()
             && database == "information_schema"
@@ -466,7 +435,7 @@ impl<'a> Binder<'a> {
             let scope = &self.scopes[at];
             let alias_use = match qualifier {
                 // A subquery in the select list may reference the aliases of earlier items.
-                [] if at + 1 < self.scopes.len() && scope.clause == "field list" => {
+                [] if at + 1 < self.scopes.len() && scope.clause == Clause::SelectList => {
                     SelectAliasPriority::AfterColumns
                 }
                 [] => scope.alias_lookup,
@@ -504,7 +473,8 @@ impl<'a> Binder<'a> {
             return Ok(value);
         }
         let column_ref = self.scope().window_clause.unwrap_or(self.scope().clause);
-        let outer_scopes = self.scopes.iter().rev().skip(1).filter(|scope| scope.clause == "field list");
+        let outer_scopes =
+            self.scopes.iter().rev().skip(1).filter(|scope| scope.clause == Clause::SelectList);
         if qualifier.is_empty()
             && outer_scopes.flat_map(|scope| &scope.all_aliases).any(|alias| alias.eq_ignore_ascii_case(name))
         {
@@ -531,14 +501,15 @@ impl<'a> Binder<'a> {
         let Some(expr) = found.map(|a| a.1.clone()) else { return Ok(None) };
         let scope = &self.scopes[at];
         let other = |(alias, other): &(String, Expr)| alias.eq_ignore_ascii_case(name) && *other != expr;
-        if matches!(scope.clause, "having clause" | "order clause") && scope.aliases.iter().any(other) {
+        if matches!(scope.clause, Clause::Having | Clause::OrderBy) && scope.aliases.iter().any(other) {
             return Err(SqlError::ambiguous_column(name, scope.clause));
         }
-        if at + 1 < self.scopes.len() && self.scopes[at].clause == "field list" && has_aggregate(&expr) {
+        if at + 1 < self.scopes.len() && self.scopes[at].clause == Clause::SelectList && has_aggregate(&expr)
+        {
             let text = format!("Reference '{name}' not supported (reference to group function)");
             return Err(SqlError::new(1247, text));
         }
-        if self.scopes[at].clause == "having clause" && find_window_function(&expr).is_some() {
+        if self.scopes[at].clause == Clause::Having && find_window_function(&expr).is_some() {
             let reason = "of an expression containing a window function in this context.'";
             return Err(SqlError::window_invalid_window_func_alias_use(name, reason));
         }

@@ -4,6 +4,7 @@
 pub(crate) mod canonical_expression;
 pub(crate) mod canonical_view;
 pub(crate) mod columns;
+pub(crate) mod constraint_names;
 pub(crate) mod events;
 pub(crate) mod partition_expression;
 pub(crate) mod stored_programs;
@@ -14,13 +15,15 @@ pub(crate) mod views;
 
 use std::sync::Arc;
 
-use node_sql_catalog::plan::{CreateTableSelect, Ddl, TableAccess, TableReference};
+use node_sql_catalog::plan::{CreateTableSelect, Ddl, TableReference};
 use node_sql_catalog::schema::indexes::{
     build_index_def, check_key_lengths, check_key_part, column_ordinal, longest_prefix, non_redundant_indexes,
 };
+use node_sql_functions::{Property, Volatility};
 use node_sql_parser::ast::{
     AlterAction, AlterItem, ColumnPosition, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec,
-    IndexSpec, InsertKind, QualifiedName, Query, TableElement, TableOptions, ViewOrProgramOptions,
+    FunctionCall, IndexSpec, InsertKind, QualifiedName, Query, TableElement, TableOptions,
+    ViewOrProgramOptions,
 };
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_table_name, contains_ignore_case};
@@ -41,13 +44,15 @@ use node_tables::multi_valued;
 
 use super::binder::Binder;
 use super::translate_row_expression;
+use crate::clause::Clause;
 use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
 use crate::ddl::columns::{apply_column_names, check_column_name};
+use crate::ddl::constraint_names::ConstraintNames;
 use crate::ddl::table_validation::{
     check_auto_increment, check_row_size, check_table_definition, name_check_constraints,
 };
 use crate::dml::assignment::inserted_query_options;
-use crate::expression::functions::is_volatile;
+use crate::expression::functions::CallSignature;
 use crate::query::from::{has_outer_join, may_be_updatable, where_subquery_reads_own_table};
 use crate::query::select::SelectOptions;
 
@@ -180,20 +185,14 @@ impl Binder<'_> {
     /// Checks that CHECK and foreign key names are unique in the database. `excluded_table` is the table
     /// being altered.
     fn check_constraint_names_unique(&self, table: &TableDef, excluded_table: Option<u32>) -> SqlResult<()> {
-        if table.checks.is_empty() && table.foreign_keys.is_empty() {
+        let names = ConstraintNames::of_table(table);
+        if names.is_empty() {
             return Ok(());
         }
         for other in
             self.ctx.catalog.tables(&table.database)?.iter().filter(|other| Some(other.id) != excluded_table)
         {
-            let check = |name: &str| other.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name));
-            if let Some(duplicate) = table.checks.iter().find(|own| check(&own.name)) {
-                return Err(SqlError::check_constraint_dup_name(&duplicate.name));
-            }
-            let key = |name: &str| other.foreign_keys.iter().any(|key| key.name.eq_ignore_ascii_case(name));
-            if let Some(duplicate) = table.foreign_keys.iter().find(|own| key(&own.name)) {
-                return Err(SqlError::fk_dup_name(&duplicate.name));
-            }
+            names.check_unused_by(other)?;
         }
         let keys = &table.foreign_keys;
         let duplicate = (1..keys.len())
@@ -209,8 +208,8 @@ impl Binder<'_> {
         kind: InsertKind,
         query: &Query,
     ) -> SqlResult<CreateTableSelect> {
-        self.mode.access = TableAccess::DmlSource;
-        let mut rows = self.bind_query(query, inserted_query_options(query))?;
+        let (mode, options) = (self.mode().for_dml_source(), inserted_query_options(query));
+        let mut rows = self.with_mode(mode, |binder| binder.bind_query(query, options))?;
         let mut selected: Vec<ColumnDef> = Vec::new();
         for meta in &rows.columns {
             if selected.iter().any(|column| column.name.eq_ignore_ascii_case(&meta.name)) {
@@ -304,11 +303,8 @@ impl Binder<'_> {
     }
 
     /// Looks up a view, ignoring any temporary table with the same name.
-    pub(super) fn resolve_view(&mut self, name: &QualifiedName) -> SqlResult<(Arc<TableDef>, View)> {
-        self.mode.view_depth += 1;
-        let table = self.resolve_table(name);
-        self.mode.view_depth -= 1;
-        let table = table?;
+    pub(super) fn resolve_view(&self, name: &QualifiedName) -> SqlResult<(Arc<TableDef>, View)> {
+        let table = self.resolve_table_or_permanent(name, true)?;
         let view = table
             .view
             .clone()
@@ -403,7 +399,7 @@ impl Binder<'_> {
                     // Rows are always stored in key order, so ORDER BY is only validated.
                     let unknown = columns.iter().find(|column| table.column(column).is_none());
                     if let Some(unknown) = unknown.filter(|_| table.primary().is_none()) {
-                        return Err(SqlError::unknown_column(unknown, "order clause"));
+                        return Err(SqlError::unknown_column(unknown, Clause::OrderBy));
                     }
                 }
                 AlterItem::SetDefault(column, written) => {
@@ -465,7 +461,7 @@ impl Binder<'_> {
             if let Some(unknown) = named.iter().find(|name| table.column(name).is_none()) {
                 return Err(SqlError::unknown_column(unknown, "functional index"));
             }
-            if parsed.contains_call(|call| is_volatile(&call.name, call.args.len())) {
+            if parsed.contains_call(CallSignature::is_refused_in_tables) {
                 return Err(SqlError::functional_index_function_is_not_allowed(index_name));
             }
             let mut array_element = None;
@@ -632,8 +628,11 @@ fn build_foreign_key(
 /// Fails with 1674 if an added column's default would give each row a value that cannot be reproduced.
 fn reject_volatile_default(column: &ColumnDef) -> SqlResult<()> {
     let Some(ColumnDefault::Expression(expression)) = &column.default else { return Ok(()) };
-    let volatile = ["rand", "random_bytes", "sysdate", "uuid", "uuid_short"];
-    match parse_expression_text(expression)?.contains_call(|call| volatile.contains(&&*call.name)) {
+    // The unsafe functions that are immutable, such as AES_ENCRYPT, are refused only while the binary log is on.
+    let is_refused = |call: &FunctionCall| {
+        call.has(Property::UnsafeForReplicas) && call.volatility() != Some(Volatility::Immutable)
+    };
+    match parse_expression_text(expression)?.contains_call(is_refused) {
         true => Err(SqlError::binlog_unsafe_system_function()),
         false => Ok(()),
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use node_sql_catalog::plan::{
     BindParameterSource, Delete, DeleteTarget, Insert, InsertRow, InsertSource, InsertValue, Query,
-    Statement, TableAccess, ViewOrPartitionChecks,
+    Statement, ViewOrPartitionChecks,
 };
 use node_sql_parser::ast::{
     Expr, ExprKind, InsertKind, InsertStatement, InsertValues, QualifiedName, QueryBody, RowSelectionClauses,
@@ -24,15 +24,17 @@ use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use node_tables::column_conversion::implicit_default;
 use node_tables::definition::TableDef;
 
-use super::binder::{Binder, TargetTable};
+use super::binder::Binder;
 use super::privileges::AccessedObjects;
 use super::scope::{
     BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority, table_matches,
 };
 use super::sql::{Sql, sql};
+use crate::clause::Clause;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
+use crate::mode::{BindMode, TargetTable};
 use crate::query::or_factoring::factor_disjunctions;
 use assignment::convert_hex_literals;
 
@@ -44,7 +46,7 @@ impl Binder<'_> {
         self.output.accesses.record_insert_target(&named, self.ctx.session);
         let view = named.view.is_some().then(|| named.clone());
         let mut replace_filter = None;
-        let (table, through, columns) = match named.view {
+        let (table, through, mut columns) = match named.view {
             Some(_) => {
                 let (table, through) = self.resolve_insert_base_table(&named, insert.columns.as_deref())?;
                 if insert.kind == InsertKind::Replace {
@@ -64,21 +66,43 @@ impl Binder<'_> {
             }
         };
         self.record_insert_privileges(insert.kind, &table, &columns);
-        // Rows that an INSERT reads must not change before it commits, as with InnoDB's shared locks.
-        self.mode.access = TableAccess::DmlSource;
-        let mut all_columns = columns.clone();
+        let mut mode = self.mode().for_dml_source();
         if let InsertValues::Rows(rows) = &insert.source {
             if rows.iter().all(Vec::is_empty) && insert.columns.is_none() {
-                all_columns.clear();
+                columns.clear();
             }
             let (id, alias, view) = (table.id, insert.table.name.clone(), view.clone());
-            self.mode.target_tables = vec![TargetTable { id, alias, view, statement: "INSERT" }];
+            mode.target_tables = Some([TargetTable { id, alias, view, statement: "INSERT" }].into());
         }
-        let (on_duplicate, source_columns) = self.bind_on_duplicate(insert, &table, &all_columns)?;
-        let source = match &insert.source {
-            InsertValues::Rows(rows) => {
-                InsertSource::Rows(self.bind_insert_rows(rows, &table, &all_columns)?)
-            }
+        let (on_duplicate, source) = self.with_mode(mode, |binder| -> SqlResult<_> {
+            let (on_duplicate, source_columns) = binder.bind_on_duplicate(insert, &table, &columns)?;
+            Ok((on_duplicate, binder.bind_insert_source(&insert.source, &table, &columns, &source_columns)?))
+        })?;
+
+        // For an INSERT into a view, the columns of `table` were renamed to the view's column names, so
+        // reload the base table's real definition.
+        let table = if view.is_some() { self.reload_table_definition(&table)? } else { table };
+        Ok(Statement::Insert(Insert {
+            table,
+            kind: insert.kind,
+            columns,
+            source,
+            on_duplicate,
+            replace_filter,
+            write_filter: through,
+        }))
+    }
+
+    /// Binds the rows to insert. A query also returns `source_columns`, for ON DUPLICATE KEY UPDATE.
+    fn bind_insert_source(
+        &mut self,
+        source: &InsertValues,
+        table: &Arc<TableDef>,
+        columns: &[usize],
+        source_columns: &[Expr],
+    ) -> SqlResult<InsertSource> {
+        Ok(match source {
+            InsertValues::Rows(rows) => InsertSource::Rows(self.bind_insert_rows(rows, table, columns)?),
             InsertValues::Query(query) => {
                 let mut query = query.without_parentheses().clone();
                 if let QueryBody::Select(select) = &mut query.body {
@@ -101,24 +125,10 @@ impl Binder<'_> {
             }
             InsertValues::File(file) if !file.local => return Err(SqlError::secure_file_priv_denied()),
             InsertValues::File(file) => {
-                let (fields, row) = self.bind_load_data_row(file, &table, &columns)?;
+                let (fields, row) = self.bind_load_data_row(file, table, columns)?;
                 InsertSource::File { format: Box::new(file.format.clone()), fields, row }
             }
-        };
-
-        // For an INSERT into a view, the columns of `table` were renamed to the view's column names, so
-        // reload the base table's real definition.
-        let table = if view.is_some() { self.reload_table_definition(&table)? } else { table };
-        let (kind, columns) = (insert.kind, all_columns);
-        Ok(Statement::Insert(Insert {
-            table,
-            kind,
-            columns,
-            source,
-            on_duplicate,
-            replace_filter,
-            write_filter: through,
-        }))
+        })
     }
 
     /// Records the privileges that an INSERT into these columns needs. An empty column list means all
@@ -206,17 +216,15 @@ impl Binder<'_> {
             .as_ref()
             .filter(|view| !view.invoker)
             .map(|view| AccountName::from_definer(&view.definer));
-        let outer = self.mode.definer.clone();
-        self.mode.definer = definer.or_else(|| outer.clone());
-        let id = table.id;
+        let definer = definer.or_else(|| self.mode().definer.clone());
         let mut checks = Vec::new();
         for checked in &scope_table.check_option_views {
-            self.mode.local_check =
+            let local_check =
                 checked.view.as_ref().and_then(|view| view.check) == Some(ViewCheckOption::Local);
-            checks.extend(self.plan_row_in_view_check(&table_ref_for(checked), id)?);
-            self.mode.local_check = false;
+            let mode = BindMode { definer: definer.clone(), local_check, ..self.mode().clone() };
+            let checked = table_ref_for(checked);
+            checks.extend(self.with_mode(mode, |binder| binder.plan_row_in_view_check(&checked, table.id))?);
         }
-        self.mode.definer = outer;
         Ok(Some(ViewOrPartitionChecks { view: view.table_name(), checks, is_partition_list: false }))
     }
 
@@ -405,11 +413,11 @@ impl Binder<'_> {
         }
     }
 
-    /// Records the target tables bound so far, so that later subqueries are not allowed to read them.
-    pub(super) fn record_target_tables(&mut self) {
+    /// Returns the mode in which subqueries are not allowed to read the target tables that have been bound so far.
+    pub(super) fn mode_with_target_tables(&self) -> BindMode {
         let scope = self.scope();
         if scope.statement.is_empty() {
-            return;
+            return self.mode().clone();
         }
         let tables = scope.targets.iter().filter_map(|at| scope.tables.get(*at));
         let changed = tables.flat_map(|scope_table| {
@@ -420,32 +428,44 @@ impl Binder<'_> {
                 statement: scope.statement,
             })
         });
-        self.mode.target_tables = changed.collect();
+        BindMode { target_tables: Some(changed.collect()), ..self.mode().clone() }
     }
 
-    /// Binds `FROM … WHERE … ORDER BY … LIMIT …` and leaves the tables in scope. The tables at the indexes in
-    /// `changed` are read for update. With `sorts_first`, the select list is evaluated after ORDER BY and LIMIT.
-    fn bind_dml_clauses(
+    /// Binds `FROM … WHERE … ORDER BY … LIMIT …`, and then calls `bind_values`. The tables stay in scope, and those at
+    /// the indexes in `changed` are read for update. With `sorts_first`, the values are evaluated after ORDER BY and
+    /// LIMIT.
+    fn bind_dml_clauses<T>(
         &mut self,
         rows: &RowSelectionClauses,
         changed: Vec<usize>,
         statement: &'static str,
         sorts_first: bool,
-    ) -> SqlResult<Sql> {
-        self.mode.access = TableAccess::DmlSource;
+        bind_values: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<(Sql, T)> {
         self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
-        let from = self.bind_from(&rows.tables, &[])?;
-        self.record_target_tables();
-        self.enter_clause("where clause", SelectAliasPriority::No);
+        let from =
+            self.with_mode(self.mode().for_dml_source(), |binder| binder.bind_from(&rows.tables, &[]))?;
+        self.with_mode(self.mode_with_target_tables().for_dml_source(), |binder| {
+            Ok((binder.bind_row_selection(rows, &from, sorts_first)?, bind_values(binder)?))
+        })
+    }
+
+    fn bind_row_selection(
+        &mut self,
+        rows: &RowSelectionClauses,
+        from: &Sql,
+        sorts_first: bool,
+    ) -> SqlResult<Sql> {
+        self.enter_clause(Clause::Where, SelectAliasPriority::No);
         let filter = rows
             .filter
             .as_ref()
             .map(|filter| self.bind_where_condition(&factor_disjunctions(filter), rows.limit.is_some()))
             .transpose()?;
         let filter = self.add_match_markers(filter);
-        self.enter_clause("order clause", SelectAliasPriority::No);
+        self.enter_clause(Clause::OrderBy, SelectAliasPriority::No);
         if let Some(position) = rows.order_by.iter().find(|term| matches!(term.expr.kind, ExprKind::Int(_))) {
-            return Err(SqlError::unknown_column(self.source_text(&position.expr), "order clause"));
+            return Err(SqlError::unknown_column(self.source_text(&position.expr), Clause::OrderBy));
         }
         let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));
         let sql = sql!(" FROM {}{}{}", from, Sql::clause("WHERE", filter.as_ref()), order);
@@ -490,10 +510,7 @@ impl Binder<'_> {
     pub(crate) fn resolve_table_scope(&mut self, tables: &TableRef) -> SqlResult<Scope> {
         let used = self.output.tables.clone();
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
-        let metadata_only = std::mem::replace(&mut self.mode.metadata_only, true);
-        let found = self.bind_from(tables, &[]);
-        self.mode.metadata_only = metadata_only;
-        found?;
+        self.with_mode(self.mode().for_metadata(), |binder| binder.bind_from(tables, &[]))?;
         self.output.tables = used;
         Ok(self.scopes.pop().unwrap_or_default())
     }
@@ -506,8 +523,7 @@ impl Binder<'_> {
         let with = self.bind_with_clause(&rows.with)?;
         self.check_view_is_updatable(&rows.tables, "DELETE")?;
         let changed = self.resolve_delete_targets(&rows.tables, names)?;
-        let from = self.bind_dml_clauses(rows, changed.clone(), "DELETE", false)?;
-        self.mode.target_tables.clear();
+        let (from, ()) = self.bind_dml_clauses(rows, changed.clone(), "DELETE", false, |_| Ok(()))?;
         let scope = self.scopes.pop().unwrap_or_default();
         let keyed = self.tables_checked_by_safe_updates(rows, &scope)?;
         let (mut list, mut targets) = (Vec::new(), Vec::new());
@@ -535,7 +551,8 @@ impl Binder<'_> {
         select.require_index_tables = keyed;
         for (target, at) in targets.iter_mut().zip(changed) {
             // CHECK OPTION does not apply to deleted rows.
-            let view_checks = self.plan_view_checks(&scope, at, 0)?;
+            let mode = self.mode().for_dml_source();
+            let view_checks = self.with_mode(mode, |binder| binder.plan_view_checks(&scope, at, 0))?;
             target.write_filter =
                 view_checks.map(|through| ViewOrPartitionChecks { checks: Vec::new(), ..through });
         }
@@ -614,7 +631,7 @@ fn resolve_insert_columns(table: &TableDef, names: Option<&[String]>) -> SqlResu
     };
     let mut columns = Vec::with_capacity(names.len());
     for name in names {
-        let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
+        let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, Clause::SelectList))?;
         if columns.contains(&ordinal) {
             return Err(SqlError::field_specified_twice(name));
         }

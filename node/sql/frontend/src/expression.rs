@@ -35,9 +35,11 @@ use node_sql_types::types::{ColumnType, IntKind, LobKind, Value, flags};
 
 use super::binder::Binder;
 use super::sql::{Sql, quote_text, sql};
+use crate::clause::Clause;
 use crate::expression::coerce::integer_literal;
 use crate::expression::type_rules::{TypeClass, decimal, double_with_scale, fsp, type_class, varchar};
 use crate::expression::typed_expr::{DecimalScale, TypedExpr, TypedExprKind, column_coercibility};
+use crate::mode::Usage;
 use crate::query::select::SelectOptions;
 
 /// The maximum length of the SQLite SQL generated for one expression.
@@ -57,22 +59,26 @@ fn type_of_number(value: &Value) -> Option<ColumnType> {
 impl Binder<'_> {
     /// Binds a scalar expression.
     pub(crate) fn bind_expr(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
-        if let Some(value) = self.parameters.take_bound_operand(expr) {
+        self.bind_expr_as(expr, Usage::Value)
+    }
+
+    fn bind_expr_as(&mut self, expr: &Expr, usage: Usage) -> SqlResult<TypedExpr> {
+        if let Some(value) = self.parameters.take_early_operand(expr) {
             self.operands.push(value.operand_properties());
             return Ok(value);
         }
 
         // An expression that the current ROLLUP level groups by keeps its value, even if it contains columns
         // that this level sets to NULL.
-        let is_grouping_term = self.mode.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
-        let rolled = if is_grouping_term { self.mode.rollup.take() } else { None };
+        let is_grouping_term =
+            self.mode().rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
         let operands = std::mem::take(&mut self.operands);
         let volatile_calls = self.volatility.calls;
-        let value = self.bind_splitting_long_chain(expr, |binder| binder.bind_with_parameter_types(expr));
+        let value = self.bind_splitting_long_chain(expr, |binder| match is_grouping_term {
+            true => binder.bind_without_rollup(expr, usage),
+            false => binder.bind_with_parameter_types(expr, usage),
+        });
         let own_operands = std::mem::replace(&mut self.operands, operands);
-        if is_grouping_term {
-            self.mode.rollup = rolled;
-        }
         let mut value = self.evaluate_as_mysql(expr, value?, volatile_calls);
         result_types::infer_result_properties(
             expr,
@@ -87,15 +93,21 @@ impl Binder<'_> {
         if value.sql().estimated_len() > SQL_BYTES_MAX {
             return Err(SqlError::nested_too_deeply());
         }
-        if self.mode.in_aggregate || !self.is_rolled_up(expr, &value) {
+        if self.mode().in_aggregate || !self.is_rolled_up(expr, &value) {
             return Ok(self.functional_index_column(expr, &value).unwrap_or(value));
         }
         Ok(TypedExpr { nullable: true, ..value.with_sql(Sql::null()) })
     }
 
+    /// Not inlined, so that a mode does not enlarge the stack frame of every nested expression.
+    #[inline(never)]
+    fn bind_without_rollup(&mut self, expr: &Expr, usage: Usage) -> SqlResult<TypedExpr> {
+        self.with_mode(self.mode().without_rollup(), |binder| binder.bind_with_parameter_types(expr, usage))
+    }
+
     /// Returns whether the expression is a GROUP BY term that is NULL at the current ROLLUP level.
     pub(crate) fn is_rolled_up(&self, expr: &Expr, value: &TypedExpr) -> bool {
-        let Some(level) = &self.mode.rollup else { return false };
+        let Some(level) = &self.mode().rollup else { return false };
         // In a subquery, the same text may name other columns.
         let is_own = level.depth == self.scopes.len();
         level
@@ -104,7 +116,7 @@ impl Binder<'_> {
             .any(|(term, sql)| is_own && term == expr || !value.constant && *sql == value.sql())
     }
 
-    fn bind_expr_kind(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
+    fn bind_expr_kind(&mut self, expr: &Expr, usage: Usage) -> SqlResult<TypedExpr> {
         let boolean = |sql: Sql| TypedExpr::new(sql, ColumnType::BIGINT).not_null();
         match &expr.kind {
             ExprKind::Null => Ok(TypedExpr::literal(Value::Null, ColumnType::Null)),
@@ -135,25 +147,25 @@ impl Binder<'_> {
             ExprKind::Assign(name, value) => self.bind_variable_assignment(name, value),
             ExprKind::SysVar(scope, name) => self.bind_system_variable(*scope, name),
             ExprKind::Not(inner) => {
-                Ok(TypedExpr::new(sql!("(NOT {})", self.bind_tested_operand(inner)?), ColumnType::BIGINT))
+                Ok(TypedExpr::new(sql!("(NOT {})", self.bind_boolean(inner, usage)?), ColumnType::BIGINT))
             }
             ExprKind::Negate(inner) => self.bind_negate(inner),
             ExprKind::BitNot(inner) => self.bind_bit_not(inner),
-            ExprKind::Binary(op, left, right) => self.bind_binary_op(*op, left, right),
+            ExprKind::Binary(op, left, right) => self.bind_binary_op(*op, left, right, usage),
             ExprKind::IsNull(inner, not) => {
                 let test = if *not { "IS NOT NULL" } else { "IS NULL" };
                 Ok(boolean(sql!("({} {})", self.bind_expr(inner)?.sql(), test)))
             }
             ExprKind::IsBool(inner, value, not) => {
-                let test = match value {
-                    Some(true) => "TRUE",
-                    Some(false) => "FALSE",
-                    None => "NULL",
+                let (test, usage) = match value {
+                    Some(true) => ("TRUE", usage),
+                    Some(false) => ("FALSE", usage),
+                    None => ("NULL", Usage::Value),
                 };
                 let not = if *not { "NOT " } else { "" };
-                Ok(boolean(sql!("({} IS {}{})", self.bind_tested_operand(inner)?, not, test)))
+                Ok(boolean(sql!("({} IS {}{})", self.bind_boolean(inner, usage)?, not, test)))
             }
-            ExprKind::In(value, items, not) => self.bind_in_list(value, items, *not),
+            ExprKind::In(value, items, not) => self.bind_in_list(value, items, *not, usage),
             ExprKind::InQuery(value, query, not) => self.bind_in_subquery(value, query, *not),
             ExprKind::Quantified(op, value, all, query) => self.bind_quantified(*op, value, *all, query),
             ExprKind::Between(value, low, high, not) => self.bind_between(value, low, high, *not),
@@ -163,7 +175,7 @@ impl Binder<'_> {
             ExprKind::Regexp(value, pattern, not) => self.bind_regexp(value, pattern, *not),
             ExprKind::Case { operand, whens, otherwise } => {
                 let whens = whens.iter().map(|(when, then)| (when, then));
-                self.bind_case(operand.as_deref(), whens, otherwise.as_deref())
+                self.bind_case(operand.as_deref(), whens, otherwise.as_deref(), self.is_case_statement(expr))
             }
             ExprKind::Cast(inner, ty) => self.bind_cast(inner, ty),
             ExprKind::CastArray(..) => Err(SqlError::unsupported(ARRAY_OUTSIDE_OF_INDEX)),
@@ -177,11 +189,11 @@ impl Binder<'_> {
             ExprKind::Row(_) => Err(SqlError::operand_columns(1)),
             ExprKind::Match(columns, against, mode) => self.bind_match_relevance(columns, against, *mode),
             ExprKind::Values(name) => {
-                let ordinal = self.mode.duplicate.as_ref().and_then(|d| d.table.column(name));
+                let ordinal = self.row_scope.as_ref().and_then(|d| d.table.column(name));
                 match ordinal {
                     Some(ordinal) => Ok(self.duplicate_key_row_value(ordinal, true)),
-                    None if self.mode.duplicate.is_some() => {
-                        Err(SqlError::unknown_column(name, "field list"))
+                    None if self.row_scope.is_some() => {
+                        Err(SqlError::unknown_column(name, Clause::SelectList))
                     }
                     None => Ok(TypedExpr::literal(Value::Null, ColumnType::Null)),
                 }
@@ -189,6 +201,10 @@ impl Binder<'_> {
             ExprKind::Default(Some(column)) => self.bind_default_function(&column.0, &column.1),
             ExprKind::Default(None) => Err(SqlError::misplaced_default()),
         }
+    }
+
+    fn is_case_statement(&self, case: &Expr) -> bool {
+        self.input.case_statement == Some(case.start) && self.mode().view_depth == 0
     }
 
     fn bind_scalar_subquery(&mut self, query: &Query) -> SqlResult<TypedExpr> {
@@ -298,7 +314,7 @@ impl Binder<'_> {
             let (table, _) = scope.find_column(qualifier, name).ok()??;
             scope.tables[table].table.as_ref()
         });
-        let mut tables = tables.chain(self.mode.duplicate.as_ref().map(|row| &row.table));
+        let mut tables = tables.chain(self.row_scope.as_ref().map(|row| &row.table));
         let Some(column) = tables.find_map(|t| Some(t.columns[t.column(name)?].clone())) else {
             return Err(SqlError::no_default(name));
         };

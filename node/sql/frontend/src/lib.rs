@@ -8,10 +8,12 @@
 )]
 
 mod binder;
+mod clause;
 mod ddl;
 mod dml;
 mod expression;
 mod implicit_commit;
+mod mode;
 mod performance_schema;
 mod privileges;
 mod query;
@@ -31,16 +33,18 @@ use node_sql_catalog::parameters::{ParameterBinding, ParameterContext};
 use node_sql_catalog::plan::{Query, Statement, StatementPlan, TableAccess};
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_parser::stored_program::{FragmentTarget, SqlFragment, StoredProgram};
-use node_sql_parser::{ParsedStatement, parse_expression_text, parse_statement, statement_time_limit};
+use node_sql_parser::{ParsedStatement, ast, parse_expression_text, parse_statement, statement_time_limit};
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::ColumnDef;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, Value};
 use node_tables::definition::TableDef;
 
+use mode::BindMode;
 use sql::sql;
 
 pub use ddl::canonical_expression::canonical_expression_text;
+pub use ddl::constraint_names::ConstraintNames;
 pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
 pub use ddl::stored_programs::{compile_routine, compile_trigger};
 pub use ddl::table_validation::{
@@ -48,10 +52,11 @@ pub use ddl::table_validation::{
 };
 pub use ddl::view_dependencies::{ViewDependencies, view_dependencies};
 pub use ddl::views::current_view_columns;
-pub use expression::functions::builtin_functions;
+pub use expression::functions::{CallSignature, builtin_functions, builtin_signature};
 pub use expression::out_of_range::out_of_range_expression;
 pub use expression::type_rules::{TypeClass, type_class};
 pub use implicit_commit::is_committing_ddl;
+pub use query::select::SORTED_ROWS_ALIAS;
 
 /// The catalog, session and instance state that translation depends on.
 #[derive(Clone, Copy)]
@@ -113,8 +118,7 @@ fn parse_and_bind_program_statement(
 ) -> SqlResult<StatementPlan> {
     let ParsedStatement { mut statement, parameters, assigned, .. } =
         parse_statement(&piece.text, program.sql_mode)?;
-    if let (node_sql_parser::ast::Statement::Set(items), Some(position)) = (&mut statement, piece.assignment)
-    {
+    if let (ast::Statement::Set(items), Some(position)) = (&mut statement, piece.assignment) {
         *items = vec![items.swap_remove(position)];
     }
     let mut binder = binder::Binder::new(ctx, &piece.text);
@@ -125,13 +129,15 @@ fn parse_and_bind_program_statement(
         Some(FragmentTarget::Result) => program.returns.clone(),
         Some(FragmentTarget::CaseStatement) | None => None,
     };
-    binder.mode.is_case_statement = matches!(piece.target, Some(FragmentTarget::CaseStatement));
+    if let Some(FragmentTarget::CaseStatement) = piece.target {
+        binder.input.case_statement = first_select_item(&statement).map(|case| case.start);
+    }
     binder.input.collation = program.collation.unwrap_or(binder.input.collation);
-    binder.mode.database = Some(program.database.clone());
-    binder.mode.definer.clone_from(&program.definer);
     binder.input.trigger_table.clone_from(&program.trigger_table);
     binder.input.only_full_group_by = program.sql_mode.contains(SqlMode::ONLY_FULL_GROUP_BY);
-    let statement = binder.plan_statement(statement)?;
+    let (database, definer) = (Some(program.database.clone()), program.definer.clone());
+    let mode = BindMode { database, definer, ..BindMode::TOP_LEVEL };
+    let statement = binder.with_mode(mode, |binder| binder.plan_statement(statement))?;
     // Sessions share the plans of stored programs, so a plan checked against the invoker's privileges cannot
     // be cached.
     let cacheable = binder.output.cacheable && program.definer.is_some();
@@ -142,6 +148,12 @@ fn parse_and_bind_program_statement(
         parameter_contexts: Vec::new(),
         warnings: Vec::new(),
     })
+}
+
+fn first_select_item(statement: &ast::Statement) -> Option<&ast::Expr> {
+    let ast::Statement::Query(query) = statement else { return None };
+    let ast::QueryBody::Select(select) = &query.body else { return None };
+    select.items.first()?.expr()
 }
 
 /// Translates an expression over the columns of one row. At execution time, the row's values are passed as
@@ -163,7 +175,7 @@ pub fn translate_for_column(
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
     let mut binder = binder::Binder::new(ctx, text);
-    binder.mode.duplicate = Some(dml::upsert::OnDuplicateKeyContext::for_row_of(table));
+    binder.row_scope = Some(dml::upsert::OnDuplicateKeyContext::for_row_of(table));
     binder.scopes.push(scope::Scope::new());
     let mut value = binder.bind_expr(&expr)?;
     if let Some(column) = column {

@@ -133,7 +133,7 @@ fn canonical_table_name(name: &TableName) -> TableName {
 impl Binder<'_> {
     /// Returns the session's account, or the definer of the stored program or view being translated.
     fn current_principal(&self) -> SqlResult<Principal> {
-        if let Some(definer) = &self.mode.definer {
+        if let Some(definer) = &self.mode().definer {
             return self.definer_principal(definer);
         }
         let session = self.ctx.session;
@@ -163,7 +163,7 @@ impl Binder<'_> {
         database: &str,
         table: &str,
     ) -> SqlResult<()> {
-        if self.mode.view_depth > 0
+        if self.mode().view_depth > 0
             || self.output.accesses.is_recording_disabled()
             || self.is_temporary(database, table)
         {
@@ -183,7 +183,7 @@ impl Binder<'_> {
 
     /// Requires EXECUTE on a stored function, before another error can reveal whether it exists.
     pub(crate) fn check_function_visible(&self, database: &str, name: &str) -> SqlResult<()> {
-        match self.mode.view_depth > 0 || self.output.accesses.is_recording_disabled() {
+        match self.mode().view_depth > 0 || self.output.accesses.is_recording_disabled() {
             true => Ok(()),
             false => self.current_principal()?.require_on_routine(Privileges::EXECUTE, database, name, true),
         }

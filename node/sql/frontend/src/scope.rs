@@ -11,6 +11,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, flags};
 use node_tables::definition::TableDef;
 
 use super::sql::{Sql, quote_identifier, sql};
+use crate::clause::Clause;
 use crate::expression::type_rules::max_char_length;
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind, column_coercibility};
 use crate::query::select::ColumnDependencies;
@@ -87,7 +88,7 @@ pub(crate) struct UnaggregatedColumnUse {
     pub(crate) column: ColumnRef,
     /// The clause that contains the reference. `item_number` is the position of the expression in that
     /// clause.
-    pub(crate) clause: &'static str,
+    pub(crate) clause: Clause,
     pub(crate) item_number: usize,
     /// Whether the reference is inside a subquery of that clause.
     pub(crate) in_subquery: bool,
@@ -258,8 +259,8 @@ pub(crate) struct Scope {
     /// The aliases of all select items, including those that have not been bound yet.
     pub(crate) all_aliases: Vec<String>,
     pub(crate) alias_lookup: SelectAliasPriority,
-    /// MySQL's name for the clause being bound, as used in error messages.
-    pub(crate) clause: &'static str,
+    /// The clause being bound.
+    pub(crate) clause: Clause,
     /// The indexes in `tables` of the tables that the statement modifies, which are read for update.
     pub(crate) targets: Vec<usize>,
     /// Whether every table is treated as a target of the statement.
@@ -285,13 +286,13 @@ pub(crate) struct Scope {
     pub(crate) nondeterministic_columns: Vec<ColumnRef>,
     /// The windows defined in the WINDOW clause.
     pub(crate) windows: Vec<(String, Window)>,
-    /// The name of the window clause being bound, for error messages.
-    pub(crate) window_clause: Option<&'static str>,
+    /// The part of a window that is being bound.
+    pub(crate) window_clause: Option<Clause>,
 }
 
 impl Scope {
     pub(crate) fn new() -> Self {
-        Self { clause: "field list", ..Self::default() }
+        Self::default()
     }
 
     pub(crate) fn push(&mut self, table: ScopeTable) {
@@ -302,7 +303,7 @@ impl Scope {
 
     /// Records a column reference in a clause that is evaluated once for each group.
     pub(crate) fn record_column_use(&mut self, column: ColumnRef, in_subquery: bool) {
-        if matches!(self.clause, "field list" | "having clause" | "order clause") {
+        if matches!(self.clause, Clause::SelectList | Clause::Having | Clause::OrderBy) {
             self.column_uses.push(UnaggregatedColumnUse {
                 column,
                 clause: self.clause,

@@ -66,10 +66,8 @@ impl Binder<'_> {
         }
         self.output.cacheable = false;
         // SHOW is not restricted by LOCK TABLES.
-        let metadata_only = std::mem::replace(&mut self.mode.metadata_only, true);
-        let query = self.plan_internal_query(&sql);
-        self.mode.metadata_only = metadata_only;
-        Ok(Statement::Query(query?))
+        let query = self.with_mode(self.mode().for_metadata(), |binder| binder.plan_internal_query(&sql))?;
+        Ok(Statement::Query(query))
     }
 
     fn resolve_existing_database(&self, database: Option<String>) -> SqlResult<String> {

@@ -49,7 +49,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("to_seconds(date) int?", |args, ctx| {
         map_date(args, ctx, |d| d.to_micros().div_euclid(1_000_000) + DAYS_BEFORE_1970 * 86_400)
     }),
-    function("week(date[, text]) int? 3", |args, ctx| {
+    function("week(date[, whole]) int? 3", |args, ctx| {
         let mode = match args.len() {
             1 => default_week_mode(ctx),
             _ => args.get(1).int().unwrap_or(0),
@@ -61,7 +61,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("year(date) int? 5", |args, ctx| {
         Ok(i64::from(read_datetime_allow_zeros(args, 0, ctx)?.year).into())
     }),
-    function("yearweek(date[, text]) int? 7", |args, ctx| {
+    function("yearweek(date[, whole]) int? 7", |args, ctx| {
         // YEARWEEK never has a week 0.
         let mode = args.get(1).int().unwrap_or(0) | 2;
         map_date(args, ctx, |d| {

@@ -14,7 +14,7 @@ const AES_BLOCK_BYTES: usize = 16;
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("aes_decrypt(bytes, bytes[, bytes]) blob?", |args, ctx| {
+    function("aes_decrypt(bytes, bytes[, bytes]) blob?, unsafe", |args, ctx| {
         let (cipher, mut plain) = (cipher(args, ctx)?, args.bytes(0)?.into_owned());
         if plain.is_empty() || plain.len() % AES_BLOCK_BYTES != 0 {
             return Err(NullOrError::Null);
@@ -27,7 +27,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         plain.truncate(end.filter(|_| valid).ok_or(NullOrError::Null)?);
         Ok(Value::Bytes(plain))
     }),
-    function("aes_encrypt(bytes, bytes[, bytes]) blob?", |args, ctx| {
+    function("aes_encrypt(bytes, bytes[, bytes]) blob?, unsafe", |args, ctx| {
         let cipher = cipher(args, ctx)?;
         let mut bytes = args.bytes(0)?.into_owned();
         let padding = AES_BLOCK_BYTES - bytes.len() % AES_BLOCK_BYTES;
@@ -36,18 +36,16 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(Value::Bytes(bytes))
     })
     .length(|it| Some((it.max_bytes(0) / 16 + 1) * 16)),
+    function("random_bytes(whole) blob?, volatile, unsafe", |args, _| {
+        let length = args.int(0)?;
+        let Some(length) = usize::try_from(length).ok().filter(|length| (1..=1024).contains(length)) else {
+            return Err(SqlError::new(1690, "length value is out of range in 'random_bytes'").into());
+        };
+        let mut bytes = vec![0; length];
+        getrandom::fill(&mut bytes).map_err(SqlError::internal)?;
+        Ok(Value::Bytes(bytes))
+    }),
 ];
-
-/// Non-deterministic functions, which must be evaluated for every row.
-pub(super) const VOLATILE: &[BuiltinFunction] = &[function("random_bytes(whole) blob?", |args, _| {
-    let length = args.int(0)?;
-    let Some(length) = usize::try_from(length).ok().filter(|length| (1..=1024).contains(length)) else {
-        return Err(SqlError::new(1690, "length value is out of range in 'random_bytes'").into());
-    };
-    let mut bytes = vec![0; length];
-    getrandom::fill(&mut bytes).map_err(SqlError::internal)?;
-    Ok(Value::Bytes(bytes))
-})];
 
 struct AesCipher {
     /// A key of 128, 192 or 256 bits.

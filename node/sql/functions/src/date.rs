@@ -25,13 +25,15 @@ use super::string::collation_weights;
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("date(date) date?", |args, ctx| Ok(read_datetime_per_sql_mode(args, ctx)?.format_date().into())),
+    function("date(date:date) date?", |args, ctx| {
+        Ok(read_datetime_per_sql_mode(args, ctx)?.format_date().into())
+    }),
     function("datediff(date, date) int? 9", |args, ctx| {
         let day = |n: usize| read_datetime(args, n, ctx).map(|d| d.to_micros().div_euclid(MICROS_PER_DAY));
         let (a, b) = (day(0), day(1));
         Ok(Value::Int(a? - b?))
     }),
-    function("time_to_sec(time) int? 10", |args, ctx| {
+    function("time_to_sec(time:time) int? 10", |args, ctx| {
         Ok(Value::Int(read_time(args, 0, ctx)? / MICROS_PER_SECOND))
     }),
 ];

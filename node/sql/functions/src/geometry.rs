@@ -72,6 +72,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         moved.check_coordinates(args.name())?;
         Ok(geometry_value(&moved))
     }),
+    function("st_geohash(any, real[, whole]) text? 100", geohash),
     function("st_geometrytype(text) text? 15", |args, _| {
         Ok(geometry_kind(&geometry_arg(args, 0)?.shape).display_name().into())
     }),
@@ -196,6 +197,57 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         eval_inverse_spatial_relation(args, SpatialRelation::Covers)
     }),
 ];
+
+/// Implements `ST_GeoHash(longitude, latitude, length)` and `ST_GeoHash(point, length)`.
+fn geohash(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+    const DIGITS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
+    let position = if args.len() == 2 { geohash_point(args)? } else { [args.double(0)?, args.double(1)?] };
+    let length = args.int(args.len() - 1)?;
+    let mut cell = [(-180.0, 180.0), (-90.0, 90.0)];
+    let is_inside = |axis: usize| (cell[axis].0..=cell[axis].1).contains(&position[axis]);
+    let checks = [
+        ("longitude", is_inside(0)),
+        ("latitude", is_inside(1)),
+        ("max geohash length", (1..=100).contains(&length)),
+    ];
+    if let Some((name, _)) = checks.iter().find(|(_, is_valid)| !is_valid) {
+        return Err(SqlError::new(1690, format!("{name} value is out of range in 'st_geohash'")).into());
+    }
+    let middle = |(low, high): (f64, f64)| f64::midpoint(low, high);
+    let mut hash = String::new();
+    for first_bit in (0..length as usize).map(|digit| digit * 5) {
+        let mut digit = 0;
+        // Each bit halves the cell, alternately in longitude and latitude.
+        for axis in (first_bit..first_bit + 5).map(|bit| bit % 2) {
+            let (half, (low, high)) = (middle(cell[axis]), cell[axis]);
+            let is_upper = position[axis] >= half;
+            cell[axis] = if is_upper { (half, high) } else { (low, half) };
+            digit = digit * 2 + usize::from(is_upper);
+        }
+        hash.push(DIGITS[digit].into());
+        // A shorter hash suffices if it decodes to the exact position.
+        if cell.map(middle) == position {
+            break;
+        }
+    }
+    Ok(hash.into())
+}
+
+/// Returns the longitude and latitude of the point that is the first argument.
+fn geohash_point(args: &Args<'_>) -> FunctionResult<[f64; 2]> {
+    let wrong_type =
+        || SqlError::new(3064, "Incorrect type for argument point in function st_geohash.").into();
+    if !matches!(args.get(0), Cell::Null | Cell::Bytes(_)) {
+        return Err(wrong_type());
+    }
+    let Geometry { srid, shape: Shape::Point(point) } = geometry_arg(args, 0)? else {
+        return Err(wrong_type());
+    };
+    match srid {
+        0 | 4326 => Ok([point.0.x, point.0.y]),
+        _ => Err(SqlError::new(3682, "Function st_geohash is only defined for SRID 0 and SRID 4326.").into()),
+    }
+}
 
 fn geometry_value(geom: &Geometry) -> Value {
     Value::Bytes(geom.to_bytes())

@@ -20,10 +20,8 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("gtid_subtract(text, text) text?", |args, _| {
         Ok(gtid_set(args, 0)?.subtract(&gtid_set(args, 1)?).to_string().into())
     }),
+    function("wait_for_executed_gtid_set(text[, real]) int?, changing, allowed in tables", wait_for_set),
 ];
-
-pub(super) const VOLATILE: &[BuiltinFunction] =
-    &[function("wait_for_executed_gtid_set(text[, real]) int?", wait_for_set)];
 
 fn gtid_set(args: &Args<'_>, at: usize) -> FunctionResult<GtidSet> {
     let text = args.text(at)?;

@@ -26,7 +26,7 @@ use super::string::unhex;
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     // If the second argument is true, the time-low and time-high fields are swapped.
-    function("bin_to_uuid(text[, text]) text? 36", |args, _| {
+    function("bin_to_uuid(text[, whole]) text? 36", |args, _| {
         let bytes = args.bytes(0)?;
         if bytes.len() != 16 {
             return Err(invalid_uuid_error(&args.text(0)?, "bin_to_uuid"));
@@ -111,7 +111,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("is_uuid(text) truth? 1", |args, _| Ok(uuid_digits(&args.text(0)?).is_some().into())),
     function("md5(bytes) text 32", |args, _| Ok(lower_hex(&Md5::digest(args.bytes(0)?)).into())),
     function("sha sha1(bytes) text 40", |args, _| Ok(lower_hex(&Sha1::digest(args.bytes(0)?)).into())),
-    function("sha2(bytes, bytes) text? 128", |args, _| {
+    function("sha2(bytes, whole) text? 128", |args, _| {
         let bytes = args.bytes(0)?;
         Ok(Value::Text(match args.int(1)? {
             0 | 256 => lower_hex(&Sha256::digest(&bytes)),

@@ -53,8 +53,9 @@ pub use flate2::Crc;
 pub use hashing::base64;
 pub use json_conversion::json_conversion_kind;
 pub use signature::{
-    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,
-    ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, signatures,
+    ArgType, Argument, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,
+    ParameterRule, Property, ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, Volatility,
+    declared_names, signatures,
 };
 pub use sqlite_binding::{Args, FunctionResult, ScalarFn};
 pub use zero_copy_results::{MIN_SHARED_BYTES, set_large_result};
@@ -69,8 +70,8 @@ fn warn_truncated(ctx: &SessionContext, kind: &str, value: &str) {
     );
 }
 
-/// One module's MySQL functions, its internal helper functions, their SQLite flags, and whether they are
-/// pure.
+/// One module's MySQL functions, its internal helper functions, their SQLite flags, and whether constant
+/// folding may call them. A function's [`Volatility`] overrides the last two.
 type FunctionGroup =
     (&'static [signature::BuiltinFunction], &'static [(&'static str, ScalarFn)], c_int, bool);
 
@@ -86,11 +87,9 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (&[], clock::HELPERS, DETERMINISTIC, false),
     (geometry::FUNCTIONS, &[], DETERMINISTIC, false),
     (session_info::FUNCTIONS, session_info::HELPERS, DETERMINISTIC, false),
-    (session_info::VOLATILE, session_info::VOLATILE_HELPERS, 0, false),
+    (&[], session_info::VOLATILE_HELPERS, 0, false),
     (crypto::FUNCTIONS, &[], DETERMINISTIC, false),
-    (crypto::VOLATILE, &[], 0, false),
     (gtid::FUNCTIONS, &[], DETERMINISTIC, true),
-    (gtid::VOLATILE, &[], 0, false),
     (xml::FUNCTIONS, &[], DETERMINISTIC, false),
     (json_merge_search::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json_schema::FUNCTIONS, &[], DETERMINISTIC | READS_JSON_SUBTYPE, false),
@@ -100,6 +99,20 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (&[], json::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
 ];
 
+/// Returns the SQLite function for a member of a group that has these flags and this purity.
+fn sqlite_function(function: &signature::BuiltinFunction, mut flags: c_int, is_pure: bool) -> SqliteFunction {
+    let signature = function.signature();
+    let volatility = signature.volatility(0);
+    if volatility >= Volatility::Changing {
+        flags &= !DETERMINISTIC;
+    }
+    if let ReturnType::JsonDocument = signature.return_type {
+        flags |= RETURNS_JSON;
+    }
+    let is_pure = is_pure && volatility == Volatility::Immutable;
+    SqliteFunction { is_pure, ..SqliteFunction::scalar(function.call, flags) }
+}
+
 /// Returns all function implementations, keyed by their SQLite name.
 fn function_registry() -> &'static HashMap<String, Vec<SqliteFunction>> {
     static ALL: OnceLock<HashMap<String, Vec<SqliteFunction>>> = OnceLock::new();
@@ -107,14 +120,13 @@ fn function_registry() -> &'static HashMap<String, Vec<SqliteFunction>> {
         let mut registry: HashMap<String, Vec<SqliteFunction>> = HashMap::new();
         let mut add = |name: String, function| registry.entry(name).or_default().push(function);
         for (functions, helpers, flags, is_pure) in FUNCTION_GROUPS.iter().copied() {
-            let scalar = |call, flags| SqliteFunction { is_pure, ..SqliteFunction::scalar(call, flags) };
             for function in functions {
-                let return_type = function.signature().map(|signature| signature.return_type);
-                let flags =
-                    flags | if let Some(ReturnType::JsonDocument) = return_type { RETURNS_JSON } else { 0 };
-                function.names().for_each(|name| add(format!("my_{name}"), scalar(function.call, flags)));
+                let scalar = || sqlite_function(function, flags, is_pure);
+                function.names().for_each(|name| add(format!("my_{name}"), scalar()));
             }
-            helpers.iter().for_each(|(name, call)| add((*name).to_owned(), scalar(*call, flags)));
+            for (name, call) in helpers {
+                add((*name).to_owned(), SqliteFunction { is_pure, ..SqliteFunction::scalar(*call, flags) });
+            }
         }
         add(
             "many_arguments".to_owned(),
@@ -138,12 +150,6 @@ fn function_registry() -> &'static HashMap<String, Vec<SqliteFunction>> {
 
 fn functions() -> impl Iterator<Item = &'static signature::BuiltinFunction> {
     FUNCTION_GROUPS.iter().flat_map(|(functions, ..)| *functions)
-}
-
-/// Returns whether a function depends on session state or randomness.
-pub fn is_session_dependent(name: &str) -> bool {
-    let groups = [session_info::FUNCTIONS, session_info::VOLATILE, crypto::VOLATILE];
-    groups.into_iter().flatten().any(|function| function.names().any(|own| own == name))
 }
 
 /// Returns whether every function in the SQL text depends only on its arguments.

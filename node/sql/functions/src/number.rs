@@ -24,8 +24,9 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         2 => Ok(args.double(0)?.atan2(args.double(1)?).into()),
         _ => apply_float_function(args, f64::atan),
     }),
-    function("bin(text) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 2, ctx)).length(|_| Some(65)),
-    function("bit_count(text) int", |args, _| {
+    function("bin(text:int) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 2, ctx))
+        .length(|_| Some(65)),
+    function("bit_count(text:bytes) int", |args, _| {
         let ones = match args.get(0) {
             Cell::Bytes(bytes) => bytes.iter().map(|byte| byte.count_ones()).sum(),
             _ => args.int(0)?.count_ones(),
@@ -33,17 +34,17 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(Value::Int(ones.into()))
     }),
     // Implements `CONV(digits, from_base, to_base)`, which converts a number between bases.
-    function("conv(text, whole, whole) text? 64", |args, ctx| {
+    function("conv(text:int, whole, whole) text? 64", |args, ctx| {
         // MySQL truncates the base to 32 bits.
         let base = |at: usize| args.int(at).map(|base| i64::from(base as i32));
         convert_base(&args.text(0)?, base(1)?, base(2)?, ctx)
     })
     .length(|_| Some(65)),
     function("cos(real) double?", |args, _| apply_float_function(args, f64::cos)),
-    function("cot(real) double?", |args, _| apply_float_function(args, |x| 1.0 / x.tan())),
+    function("cot(real) double?, overflows", |args, _| apply_float_function(args, |x| 1.0 / x.tan())),
     function("degrees(real) double", |args, _| apply_float_function(args, f64::to_degrees)),
-    function("exp(real) double?", |args, _| apply_float_function(args, f64::exp)),
-    function("format(text, whole[, text]) text 120", format_number)
+    function("exp(real) double?, overflows", |args, _| apply_float_function(args, f64::exp)),
+    function("format(text:decimal, whole[, text]) text 120", format_number)
         .length(|it| Some(it.max_chars(0) / 3 + 32 + it.max_chars(0))),
     function("ln(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::ln, ctx)?.into())),
     function("log(real[, real]) double?", |args, ctx| {
@@ -56,9 +57,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("log10(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::log10, ctx)?.into())),
     function("log2(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::log2, ctx)?.into())),
-    function("oct(text) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 8, ctx)).length(|_| Some(65)),
+    function("oct(text:int) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 8, ctx))
+        .length(|_| Some(65)),
     function("pi() double!", |_, _| Ok(std::f64::consts::PI.into())),
-    function("pow power(real, real) double?", |args, _| {
+    function("pow power(real, real) double?, overflows", |args, _| {
         let value = args.double(0)?.powf(args.double(1)?);
         let error = SqlError::value_out_of_range;
         if value.is_finite() { Ok(Value::Double(value)) } else { Err(error("DOUBLE", "pow()").into()) }

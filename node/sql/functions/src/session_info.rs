@@ -18,56 +18,74 @@ use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("aurora_version() system? 288", |_, ctx| Ok(ctx.instance.variables.get("aurora_version")?)),
-    function("connection_id() unsigned!", |_, ctx| Ok(ctx.session.lock().connection_id.into())),
-    function("current_role() system? 288", |_, ctx| {
+    function("aurora_version() system? 288, session, not in defaults", |_, ctx| {
+        Ok(ctx.instance.variables.get("aurora_version")?)
+    }),
+    function("connection_id() unsigned!, session", |_, ctx| Ok(ctx.session.lock().connection_id.into())),
+    function("current_role() system? 288, session", |_, ctx| {
         let roles: Vec<String> = ctx.session.lock().roles.iter().map(AccountName::quoted).collect();
         Ok(if roles.is_empty() { "NONE".into() } else { roles.join(",").into() })
     }),
-    function("current_user() system! 288", |_, ctx| Ok(ctx.session.lock().account.to_string().into())),
-    function("database schema() system? 34", |_, ctx| Ok(ctx.session.lock().database.clone().into())),
-    function("found_rows() int!", |_, ctx| Ok(ctx.session.lock().found_rows.into())),
+    function("current_user() system! 288, session, not in defaults", |_, ctx| {
+        Ok(ctx.session.lock().account.to_string().into())
+    }),
+    function("database schema() system? 34, session", |_, ctx| {
+        Ok(ctx.session.lock().database.clone().into())
+    }),
+    function("found_rows() int!, session, not in defaults", |_, ctx| {
+        Ok(ctx.session.lock().found_rows.into())
+    }),
     // Always NULL, because a cluster of many instances has no server file system.
-    function("load_file(text) blob?", |_, _| Ok(Value::Null)),
-    function("ps_current_thread_id() unsigned?", |_, ctx| Ok(ctx.session.lock().connection_id.into())),
+    function("load_file(text) blob?, session, not in defaults", |_, _| Ok(Value::Null)),
+    function("ps_current_thread_id() unsigned?, session", |_, ctx| {
+        Ok(ctx.session.lock().connection_id.into())
+    }),
     // `performance_schema` thread IDs are the connection IDs.
-    function("ps_thread_id(text) unsigned?", |args, ctx| {
+    function("ps_thread_id(text) unsigned?, session", |args, ctx| {
         let id = u64::try_from(args.int(0)?).unwrap_or(0);
         Ok(ctx.instance.host.processes().iter().any(|process| process.id == id).then_some(id).into())
     }),
-    function("row_count() int!", |_, ctx| Ok(ctx.session.lock().row_count.into())),
-    function("session_user system_user user() system! 288", |_, ctx| {
+    function("row_count() int!, session, not in defaults", |_, ctx| Ok(ctx.session.lock().row_count.into())),
+    function("session_user system_user user() system! 288, session, not in defaults", |_, ctx| {
         let session = ctx.session.lock();
         Ok(format!("{}@{}", session.user, session.client_host).into())
     }),
-    function("version() system! 288", |_, ctx| Ok(ctx.instance.variables.get("version")?)),
-];
-
-/// Non-deterministic functions, which must be evaluated for every row.
-pub(super) const VOLATILE: &[BuiltinFunction] = &[
+    function("version() system! 288, session, not in defaults, never too long", |_, ctx| {
+        Ok(ctx.instance.variables.get("version")?)
+    }),
     // BENCHMARK(count, expression) evaluates the expression only once, before the call.
-    function("benchmark(text, text) int?", |args, _| Ok((args.int(0)? >= 0).then_some(0_i64).into())),
-    function("get_lock(text, text) int? 1", |args, ctx| {
+    function("benchmark(whole, text) int?, changing, not in defaults", |args, _| {
+        Ok((args.int(0)? >= 0).then_some(0_i64).into())
+    }),
+    function("get_lock(text, text) int? 1, volatile, not in defaults", |args, ctx| {
         // A NULL timeout means no waiting.
         let wait = Duration::try_from_secs_f64(args.get(1).double().unwrap_or(0.0)).ok();
         Ok(ctx.acquire_named_lock(&args.text(0)?, wait)?.into())
     }),
-    function("is_free_lock(text) int? 1", |args, ctx| {
+    function("is_free_lock(text) int? 1, changing, not in defaults", |args, ctx| {
         Ok(ctx.named_lock_holder(&args.text(0)?)?.is_none().into())
     }),
-    function("is_used_lock(text) unsigned?", |args, ctx| Ok(ctx.named_lock_holder(&args.text(0)?)?.into())),
-    function("last_insert_id([text]) unsigned!", last_insert_id),
-    function("rand([real]) double!", rand),
-    function("release_all_locks() int?", |_, ctx| Ok(ctx.release_all_named_locks().into())),
-    function("release_lock(text) int? 1", |args, ctx| Ok(ctx.release_named_lock(&args.text(0)?)?.into())),
-    function("sleep(text) int!", sleep),
-    function("uuid() text! 36", |_, _| {
+    function("is_used_lock(text) unsigned?, changing, not in defaults", |args, ctx| {
+        Ok(ctx.named_lock_holder(&args.text(0)?)?.into())
+    }),
+    function("last_insert_id([whole]) unsigned!, changing, not in defaults", last_insert_id),
+    function("rand([real]) double!, volatile, unsafe", rand),
+    function("release_all_locks() int?, changing, not in defaults", |_, ctx| {
+        Ok(ctx.release_all_named_locks().into())
+    }),
+    function("release_lock(text) int? 1, volatile, not in defaults", |args, ctx| {
+        Ok(ctx.release_named_lock(&args.text(0)?)?.into())
+    }),
+    function("sleep(text) int!, volatile, not in defaults", sleep),
+    function("uuid() text! 36, volatile, unsafe", |_, _| {
         let mut bytes: [u8; 16] = random_bytes()?;
         bytes[6] = bytes[6] & 0x0f | 0x40;
         bytes[8] = bytes[8] & 0x3f | 0x80;
         Ok(format_uuid(&bytes).into())
     }),
-    function("uuid_short() unsigned!", |_, _| Ok((u64::from_be_bytes(random_bytes()?) >> 1).into())),
+    function("uuid_short() unsigned!, volatile, unsafe", |_, _| {
+        Ok((u64::from_be_bytes(random_bytes()?) >> 1).into())
+    }),
 ];
 
 /// Internal SQL functions that the MySQL-to-SQLite translator calls in the SQL that it generates.

@@ -19,7 +19,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(Value::Int(args.bytes(0)?.first().map_or(0, |b| i64::from(*b))))
     }),
     function("bit_length(bytes) int 10", |args, _| Ok(Value::Int(args.bytes(0)?.len() as i64 * 8))),
-    function("char_length character_length(text) int 10", |args, _| {
+    function("char_length character_length(text:counted) int 10", |args, _| {
         Ok(match args.get(0) {
             Cell::Bytes(bytes) => Value::Int(bytes.len() as i64),
             _ => Value::Int(args.text(0)?.chars().count() as i64),
@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         })
     })
     .length(|it| (1..it.0.len()).map(|at| it.max_chars(at)).max()),
-    function("export_set(text, text, text[, text, text]) like?, as any", export_set).length(|it| {
+    function("export_set(whole, text, text[, text, whole]) like?, as any", export_set).length(|it| {
         let separator = if it.0.len() > 3 { it.max_chars(3) } else { 1 };
         Some(it.max_chars(1).max(it.max_chars(2)) * 64 + separator * 63)
     }),
@@ -58,7 +58,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         .length(|it| Some(it.max_chars(0) + it.max_chars(3))),
     // Each character is mapped to exactly one character, so `ß` is unchanged.
     function("lcase lower(text) like", |args, _| map_chars(args, |c| c.to_lowercase().next().unwrap_or(c))),
-    function("left(text, whole) like", |args, _| {
+    function("left(text:counted, whole) like", |args, _| {
         let count = length_arg(args, 1)?;
         Ok(slice_string(args.get(0), |length| 0..count.min(length)))
     })
@@ -79,8 +79,9 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(text_or_bytes(parts.join(&b',')))
     })
     .length(|it| Some(max_joined_length(it, 1))),
-    function("mid substr substring(text, whole[, whole]) like", substring).length(max_substring_length),
-    function("ord(bytes) int?", |args, _| {
+    function("mid substr substring(text:counted, whole[, whole]) like", substring)
+        .length(max_substring_length),
+    function("ord(bytes:counted) int?", |args, _| {
         if let Cell::Bytes(bytes) = args.get(0) {
             return Ok(Value::Int(bytes.first().map_or(0, |byte| i64::from(*byte))));
         }
@@ -100,10 +101,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     })
     .length(|it| Some(it.max_chars(0) * it.literal_count(1)?)),
     function("replace(text, text, text) like, as first", replace).length(max_replace_length),
-    function("reverse(text) like", |args, _| {
+    function("reverse(text:counted) like", |args, _| {
         Ok(value_from_chars(args, arg_as_chars(args, 0)?.chars().rev().collect()))
     }),
-    function("right(text, whole) like", |args, _| {
+    function("right(text:counted, whole) like", |args, _| {
         let count = length_arg(args, 1)?;
         Ok(slice_string(args.get(0), |length| length.saturating_sub(count)..length))
     })

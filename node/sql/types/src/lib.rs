@@ -16,6 +16,7 @@ pub mod interval;
 pub mod isolation;
 pub mod json;
 pub mod keywords;
+pub mod length_encoding;
 pub mod like;
 pub mod literals;
 pub mod locales;

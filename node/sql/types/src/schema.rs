@@ -15,6 +15,12 @@ pub struct TableName {
     pub table: String,
 }
 
+impl TableName {
+    pub fn of_parent(key: &ForeignKey) -> Self {
+        Self { database: key.parent_database.clone(), table: key.parent_table.clone() }
+    }
+}
+
 /// A column's DEFAULT clause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColumnDefault {

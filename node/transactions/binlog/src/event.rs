@@ -1,6 +1,7 @@
 //! The framing of events, both as they are stored and as they are sent.
 
 use bytes::BufMut;
+use node_sql_types::length_encoding::put_lenenc;
 
 pub(crate) const HEADER_BYTES: usize = 19;
 pub(crate) const CHECKSUM_BYTES: usize = 4;
@@ -60,14 +61,7 @@ pub(crate) fn event_size(body_bytes: usize) -> u64 {
 
 /// Appends a length-encoded integer.
 pub(crate) fn put_length(out: &mut Vec<u8>, number: usize) {
-    let (prefix, bytes) = match number {
-        0..251 => return out.push(number as u8),
-        251..0x1_0000 => (0xfc, 2),
-        0x1_0000..0x100_0000 => (0xfd, 3),
-        _ => (0xfe, 8),
-    };
-    out.push(prefix);
-    out.put_uint_le(number as u64, bytes);
+    put_lenenc(out, number as u64);
 }
 
 pub(crate) fn put_with_length(out: &mut Vec<u8>, bytes: &[u8]) {

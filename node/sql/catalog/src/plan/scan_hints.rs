@@ -103,7 +103,7 @@ pub struct RangeHint {
 }
 
 impl RangeHint {
-    /// Reads the values, which are followed by the condition as JSON.
+    /// Decodes a result of [`pack_hint`], whose fields are the compared values and then the condition as JSON.
     pub fn unpack(packed: &[u8]) -> Option<Self> {
         let mut values = unpack_hint(packed)?;
         Some(Self { condition: serde_json::from_str(&values.pop()?.text()).ok()?, values })

@@ -179,14 +179,9 @@ impl GlobalVariables {
         let default = self.default_value(variable)?;
         let parsed = value.map_or_else(|| Ok(default.clone()), |text| parse_parameter(name, variable, text));
         // Server options have more forms than variables.
-        let is_cache_size = variable.name == "innodb_buffer_pool_size";
-        let is_unparsed = parsed.is_err() && (is_cache_size || tolerates_invalid_value(variable));
+        let is_unparsed = parsed.is_err() && tolerates_invalid_value(variable);
         let value = if is_unparsed { default.clone() } else { parsed? };
         let no_effect = match variable.scopes {
-            // RDS parameter groups give this size as a formula.
-            _ if is_unparsed && is_cache_size => {
-                Some(IneffectiveSetting::reverted(variable, "its value is not a size in bytes", default))
-            }
             _ if is_unparsed => {
                 Some(IneffectiveSetting::reverted(variable, "its value is not valid", default))
             }
@@ -256,12 +251,15 @@ pub(super) fn parse_parameter(name: &str, variable: &VariableDef, text: &str) ->
     Ok(if is_negated { Value::from(value == Value::Int(0)) } else { value })
 }
 
-/// Returns whether an invalid value of a parameter is only reported: for InnoDB's internals and the binary log.
+/// Returns whether an invalid value of a parameter is only reported: for InnoDB's internals, the binary log, and
+/// the cache size, which RDS parameter groups give as a formula.
 fn tolerates_invalid_value(variable: &VariableDef) -> bool {
     let name = variable.name;
     let has_effect =
         matches!(variable.effect, VariableAssignmentEffect::Applied | VariableAssignmentEffect::AtStartup);
-    !has_effect && name.starts_with("innodb_") || BINARY_LOG_NAME_PARTS.iter().any(|part| name.contains(part))
+    !has_effect && name.starts_with("innodb_")
+        || name == "innodb_buffer_pool_size"
+        || BINARY_LOG_NAME_PARTS.iter().any(|part| name.contains(part))
 }
 
 /// Reports unsupported modes in a `sql_mode` value. The remaining modes still take effect.

@@ -4,7 +4,9 @@ use node_binlog::QueryEvent;
 use node_sql_catalog::context::SessionState;
 use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
-use node_sql_functions::is_session_dependent;
+use node_sql_frontend::{CallSignature, builtin_signature};
+use node_sql_functions::{Property, Volatility};
+use node_sql_parser::ast::FunctionCall;
 use node_sql_parser::lexer::{Token, TokenKind, tokenize, unescape_invalid_utf8};
 use node_sql_parser::referenced_column_names;
 use node_sql_types::charset::first_unrepresentable;
@@ -85,8 +87,9 @@ impl LoggedDdl {
             is_timestamp(column) && sets_literal
                 || before.is_some_and(|it| it.ty != column.ty && (is_timestamp(it) || is_timestamp(column)))
         });
-        let converts =
-            |name: &str| ["from_unixtime", "unix_timestamp"].iter().any(|it| it.eq_ignore_ascii_case(name));
+        let converts = |name: &str| {
+            builtin_signature(&name.to_ascii_lowercase()).is_some_and(|it| it.has(Property::UsesSessionZone))
+        };
         let converts_literal =
             tokenize(&self.text, variables.sql_mode())?.iter().any(|token| match &token.tok {
                 TokenKind::Word(word) => converts(word),
@@ -107,7 +110,9 @@ impl LoggedDdl {
                 return Ok(true);
             }
         }
-        Ok(converts_column || converts_literal || find_call(evaluated.into_iter(), converts)?.is_some())
+        Ok(converts_column
+            || converts_literal
+            || find_call(evaluated.into_iter(), |call| converts(&call.name))?.is_some())
     }
 }
 
@@ -173,8 +178,10 @@ pub(super) fn has_unrepeatable_expression(
         (Some(ColumnDefault::Expression(text)), _) => Some(text.as_str()),
         (_, by) => by.as_ref().filter(|by| by.stored).map(|by| by.expression.as_str()),
     });
-    // Without time zone tables, CONVERT_TZ() returns NULL.
-    Ok(find_call(evaluated, |name| is_session_dependent(name) || name == "convert_tz")?.is_some())
+    let may_differ = |call: &FunctionCall| {
+        call.volatility() >= Some(Volatility::Session) || call.has(Property::UsesNamedZones)
+    };
+    Ok(find_call(evaluated, may_differ)?.is_some())
 }
 
 /// Sets the event's text. It is in UTF-8, which every reader decodes, unless a literal stands for the bytes that

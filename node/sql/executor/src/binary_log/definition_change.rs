@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::Ddl;
-use node_sql_parser::ast::ExprKind;
+use node_sql_parser::ast::{ExprKind, FunctionCall};
 use node_sql_parser::parse_expression_text;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::{ColumnDef, ColumnDefault, TableName};
@@ -74,12 +74,12 @@ impl DefinitionChange {
 /// Returns the name of a function for which `predicate` holds, if one of the expressions calls it.
 pub(super) fn find_call<'e>(
     expressions: impl Iterator<Item = &'e str>,
-    predicate: impl Fn(&str) -> bool,
+    predicate: impl Fn(&FunctionCall) -> bool,
 ) -> SqlResult<Option<String>> {
     for text in expressions {
         for part in parse_expression_text(text)?.subexpressions() {
             if let ExprKind::Function(call) = &part.kind
-                && predicate(&call.name)
+                && predicate(call)
             {
                 return Ok(Some(call.name.to_string()));
             }

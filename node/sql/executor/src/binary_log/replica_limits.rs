@@ -1,6 +1,7 @@
 //! Refuses the tables and rows that Borealis could store, but that would stop a MySQL replica.
 
-use node_sql_functions::is_session_dependent;
+use node_sql_frontend::CallSignature;
+use node_sql_functions::Property;
 use node_sql_parser::ast::AlterAction;
 use node_sql_parser::referenced_column_names;
 use node_sql_types::charset::Charset;
@@ -21,13 +22,6 @@ const POINTER_BYTES: usize = 22;
 const COLUMNS_MAX: usize = 1017;
 const INDEXES_MAX: usize = 64;
 
-/// The functions that depend on the session, and that MySQL 8.0 nevertheless allows in a default.
-const ALLOWED_IN_DEFAULTS: &[&str] =
-    &["connection_id", "current_role", "database", "schema", "rand", "random_bytes", "uuid", "uuid_short"];
-/// The functions that MySQL refuses in a logged statement that adds a column.
-const UNSAFE_FUNCTIONS: &[&str] =
-    &["aes_decrypt", "aes_encrypt", "rand", "random_bytes", "sysdate", "uuid", "uuid_short"];
-
 pub(super) fn check_definition(
     change: &DefinitionChange,
     actions: &[AlterAction],
@@ -40,8 +34,7 @@ pub(super) fn check_definition(
     if change.old.as_deref().is_none_or(|old| check_referential_actions(old).is_ok()) {
         check_referential_actions(&change.new)?;
     }
-    let is_disallowed = |name: &str| is_session_dependent(name) && !ALLOWED_IN_DEFAULTS.contains(&name);
-    if let Some(name) = find_call(change.new_defaults(), is_disallowed)? {
+    if let Some(name) = find_call(change.new_defaults(), |call| call.has(Property::NotInDefaults))? {
         let text = format!("A default value expression cannot call {name}() while the binary log is on");
         return Err(SqlError::new(3770, text));
     }
@@ -57,7 +50,7 @@ pub(super) fn check_definition(
         _ => None,
     });
     let adds_column = actions.iter().any(|action| matches!(action, AlterAction::AddColumn(..)));
-    if adds_column && find_call(expressions, |name| UNSAFE_FUNCTIONS.contains(&name))?.is_some() {
+    if adds_column && find_call(expressions, |call| call.has(Property::UnsafeForReplicas))?.is_some() {
         return Err(SqlError::binlog_unsafe_system_function());
     }
     // MySQL has no implicit default for the existing rows.

@@ -22,8 +22,9 @@ const VARIABLE_VALUE: usize = 1;
 #[derive(Default)]
 pub(super) struct SystemTableRows {
     rows: Option<Vec<Vec<Value>>>,
-    /// The objects that `rows` covers, and how often that has changed.
+    /// The databases and tables for which `rows` has been computed.
     filter: ObjectFilter,
+    /// The number of filters used so far, for [`FILTERS_MAX`].
     filter_count: usize,
     pub(super) found: Vec<usize>,
     /// Row positions, keyed by the values of the columns in the bit mask `by`.

@@ -151,9 +151,7 @@ impl ChangeSteps for AlterSteps<'_, '_> {
         let keys = executor.keys_to_validate(request);
         for key in keys {
             if !tables.iter().any(|table| references_table(key, &table.old)) {
-                let name =
-                    TableName { database: key.parent_database.clone(), table: key.parent_table.clone() };
-                let parent = executor.lock_table(txn, &name)?;
+                let parent = executor.lock_table(txn, &TableName::of_parent(key))?;
                 if parent.needs_index_rebuild() {
                     return Err(SqlError::ddl_wait_timeout(parent.id));
                 }

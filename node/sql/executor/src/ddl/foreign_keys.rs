@@ -6,6 +6,7 @@ use std::sync::Arc;
 use node_schema_change::RowBatches;
 use node_sql_catalog::catalog::ReferencingForeignKey;
 use node_sql_catalog::schema::partitions::partitioning_columns;
+use node_sql_frontend::ConstraintNames;
 use node_sql_parser::ast::AlterAction;
 use node_sql_parser::identifiers::check_identifier_length;
 use node_sql_parser::referenced_column_names;
@@ -276,15 +277,14 @@ impl DdlExecutor<'_> {
     /// Checks the foreign keys that were created before their parent table, as happens when a dump is loaded.
     pub(super) fn check_earlier_references(&self, parent: &TableDef) -> SqlResult<()> {
         // MySQL requires the parent's index even without `foreign_key_checks`, so a replica would stop.
-        let is_logged = self.engine.context.instance.variables.is_binary_log_open();
-        if (is_logged || self.requires_unique_parent_keys()) && parent.temporary.is_none() {
+        if (parent.is_logged || self.requires_unique_parent_keys()) && parent.temporary.is_none() {
             for reference in self.catalog.referencing_foreign_keys(parent)?.iter() {
                 let key = reference.key();
                 self.check_unique_parent_key(key, parent)?;
-                if is_logged {
+                if parent.is_logged {
                     check_types(&reference.table, key, parent)?;
                 }
-                if is_logged
+                if parent.is_logged
                     && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
                 {
                     return Err(missing_in_parent_error(1822, "index", key));
@@ -353,29 +353,12 @@ impl DdlExecutor<'_> {
 
     /// Fails if another table has taken the name of a new constraint while the change was running.
     pub(super) fn check_new_constraint_names(&self, old: &TableDef, new: &TableDef) -> SqlResult<()> {
-        let has_key = |table: &TableDef, name: &str| {
-            table.foreign_keys.iter().any(|key| key.name.eq_ignore_ascii_case(name))
-        };
-        let has_check = |table: &TableDef, name: &str| {
-            table.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name))
-        };
-        let keys: Vec<_> =
-            new.foreign_keys.iter().map(|key| &key.name).filter(|name| !has_key(old, name)).collect();
-        let checks: Vec<_> =
-            new.checks.iter().map(|check| &check.name).filter(|name| !has_check(old, name)).collect();
-        if keys.is_empty() && checks.is_empty() || new.temporary.is_some() {
+        let added = ConstraintNames::of_table(new).without(&ConstraintNames::of_table(old));
+        if added.is_empty() || new.temporary.is_some() {
             return Ok(());
         }
         let tables = self.catalog.permanent_tables(&new.database)?;
-        for other in tables.iter().filter(|other| other.id != old.id) {
-            if let Some(name) = keys.iter().find(|name| has_key(other, name)) {
-                return Err(SqlError::fk_dup_name(name));
-            }
-            if let Some(name) = checks.iter().find(|name| has_check(other, name)) {
-                return Err(SqlError::check_constraint_dup_name(name));
-            }
-        }
-        Ok(())
+        tables.iter().filter(|other| other.id != old.id).try_for_each(|other| added.check_unused_by(other))
     }
 
     /// Updates and validates a table's own constraints after its definition has changed.

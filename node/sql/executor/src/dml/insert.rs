@@ -428,7 +428,7 @@ impl DmlExecutor<'_> {
             if is_in_place && with_txn(&self.engine.slot, |txn| Ok(txn.has_locks_on_all_writers()))? {
                 return Err(duplicate.error);
             }
-            is_in_place = self.replaces_in_place(table, &duplicate)?;
+            is_in_place = duplicate.is_last_unique_index && !self.is_deletion_observable(table, state)?;
             if !self.delete_replaced_row(insert, duplicate, &row, is_in_place, state)? {
                 break;
             }
@@ -445,11 +445,14 @@ impl DmlExecutor<'_> {
         self.fire_triggers(table, (TriggerEvent::Insert, false), &[], &mut row, state.row_number)
     }
 
-    /// Returns whether MySQL's REPLACE would update the duplicate, which it does if nothing can observe a deletion.
-    fn replaces_in_place(&self, table: &TableDef, duplicate: &DuplicateKey) -> SqlResult<bool> {
-        Ok(duplicate.is_last_unique_index
-            && table.triggers.iter().all(|trigger| trigger.event != TriggerEvent::Delete)
-            && self.catalog.referencing_foreign_keys(table)?.is_empty())
+    /// Returns whether REPLACE must delete a duplicate. If nothing can observe that, MySQL updates it instead.
+    fn is_deletion_observable(&self, table: &TableDef, state: &mut InsertState) -> SqlResult<bool> {
+        if let Some(known) = state.is_deletion_observable {
+            return Ok(known);
+        }
+        let is_observable = table.triggers.iter().any(|trigger| trigger.event == TriggerEvent::Delete)
+            || !self.catalog.referencing_foreign_keys(table)?.is_empty();
+        Ok(*state.is_deletion_observable.insert(is_observable))
     }
 
     /// Deletes a row that conflicts with the new row of REPLACE. Returns false if it is identical and can stay.
@@ -569,6 +572,8 @@ pub(super) struct InsertState {
     /// The AUTO_INCREMENT column of the last row written, or 0. It is reported to the client if no value was
     /// generated.
     last_value: u64,
+    /// Whether a trigger or foreign key acts on the rows that REPLACE deletes, once that has been looked up.
+    is_deletion_observable: Option<bool>,
     /// Extra columns of the SELECT that only ON DUPLICATE KEY UPDATE uses.
     selected: Vec<Value>,
     /// The field mapping and row state if the statement is LOAD DATA, and otherwise `None`.

@@ -15,7 +15,6 @@ use node_sql_types::error::{NO_EFFECT_WARNING, SqlResult, WarningLevel};
 use node_sql_types::schema::TableName;
 
 use super::Session;
-use super::ddl_locks::parent_name;
 
 /// Error 1030, which includes a volume that refuses writes because its disks are full.
 pub(super) const ER_GET_ERRNO: u16 = 1030;
@@ -100,7 +99,7 @@ impl Session {
                 continue;
             };
             is_needed = true;
-            related.extend(table.foreign_keys.iter().map(parent_name));
+            related.extend(table.foreign_keys.iter().map(TableName::of_parent));
             let children = view.referencing_foreign_keys(&table)?;
             related.extend(children.iter().map(|child| child.table.table_name()));
         }

@@ -8,7 +8,7 @@ use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::Ddl;
 use node_sql_parser::ast::AlterAction;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::schema::{ForeignKey, TableName};
+use node_sql_types::schema::TableName;
 use node_tables::definition::TableState;
 
 use super::Session;
@@ -20,10 +20,6 @@ pub(super) struct DdlLocks {
     _local: MetadataLockSet,
     _cluster: Option<(MetadataLockSet, ClusterTableLock)>,
     _queued: Option<SessionClusterLocks>,
-}
-
-pub(super) fn parent_name(key: &ForeignKey) -> TableName {
-    TableName { database: key.parent_database.clone(), table: key.parent_table.clone() }
 }
 
 impl Session {
@@ -136,11 +132,11 @@ impl Session {
                 if !table.foreign_keys.is_empty()
                     && self.schema_view().table(&table.database, &table.name)?.is_none() =>
             {
-                table.foreign_keys.iter().map(parent_name).collect()
+                table.foreign_keys.iter().map(TableName::of_parent).collect()
             }
             Ddl::Alter { actions, .. } => {
                 let parents = actions.iter().filter_map(|action| match action {
-                    AlterAction::AddForeignKey(key) => Some(parent_name(key)),
+                    AlterAction::AddForeignKey(key) => Some(TableName::of_parent(key)),
                     _ => None,
                 });
                 parents.collect()

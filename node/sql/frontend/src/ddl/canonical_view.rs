@@ -14,7 +14,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType};
 
 use super::columns::check_column_name;
 use crate::binder::Binder;
-use crate::expression::functions::{is_boolean_expr, is_builtin};
+use crate::expression::functions::{CallSignature, is_boolean_expr};
 use crate::scope::{Scope, ScopeTable};
 
 /// Returns the canonical text of a view's query. `*` is expanded, so the view is unaffected when columns are
@@ -279,7 +279,7 @@ impl ViewPrinter<'_, '_> {
         // name.
         let named = call.database.as_ref().filter(|database| !database.is_empty());
         let database = named.or(self.binder.ctx.session.database.as_ref());
-        let calls_builtin = call.database.is_none() && is_builtin(&call.name);
+        let calls_builtin = call.is_builtin();
         let stored = database
             .filter(|_| !calls_builtin)
             .and_then(|database| self.binder.ctx.catalog.routine(database, &call.name, true).ok().flatten());

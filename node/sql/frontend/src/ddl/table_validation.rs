@@ -11,7 +11,7 @@ use node_sql_types::schema::{CheckConstraint, ColumnDef, ColumnDefault};
 use node_sql_types::types::{ColumnType, LobKind};
 use node_tables::definition::TableDef;
 
-use crate::expression::functions::{is_boolean_expr, is_volatile};
+use crate::expression::functions::{CallSignature, is_boolean_expr};
 use crate::scope::qualified_name;
 use crate::{TranslateContext, translate_row_expression};
 
@@ -189,9 +189,7 @@ fn check_depends_only_on_row(
             Err(SqlError::misused_aggregate())
         }
         ExprKind::Function(call) if call.database.is_some() => Err(owner.disallowed_function_error()),
-        ExprKind::Function(call) if is_volatile(&call.name, call.args.len()) => {
-            owner.check_volatile_function(&call.name)
-        }
+        ExprKind::Function(call) if call.is_refused_in_tables() => owner.check_volatile_function(&call.name),
         ExprKind::Column { qualifier, name } => match table.column(name) {
             // An existing table may have been renamed.
             Some(read)

@@ -11,7 +11,7 @@ use node_sql_parser::stack_guard;
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::programs::View;
 
-use crate::expression::functions::is_builtin;
+use crate::expression::functions::CallSignature;
 
 /// The objects that a view references, as `(database, name)` pairs.
 #[derive(Debug, Default)]
@@ -112,7 +112,7 @@ impl<'a> ViewDependencyCollector<'a> {
 
     fn visit_call(&mut self, call: &'a FunctionCall) {
         let named = call.database.as_deref().filter(|database| !database.is_empty());
-        if call.database.is_some() || !is_builtin(&call.name) {
+        if !call.is_builtin() {
             self.dependencies
                 .functions
                 .insert((named.unwrap_or(self.database).to_owned(), call.name.clone()));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node_sql_functions::json_conversion_kind;
+use node_sql_functions::{Property, json_conversion_kind};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::error::SqlResult;
@@ -17,6 +17,7 @@ use super::super::binder::Binder;
 use super::super::sql::{Sql, quote_text, sql};
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::coerce::integer_literal;
+use crate::expression::functions::CallSignature;
 use crate::expression::parameters::parameter_type;
 use crate::expression::type_rules::{
     TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
@@ -87,9 +88,8 @@ impl Binder<'_> {
             }
     }
 
-    /// Applies the conversions that depend on where an assigned value comes from. A time from a conditional expression
-    /// such as CASE is treated as a string. A date column's value that is assigned to an integer column includes the
-    /// time of day.
+    /// Applies the conversions that depend on where an assigned value comes from. For the DATE column `d` with
+    /// 2024-01-31, `SET n = COALESCE(d)` parses the string and stores 2024, whereas `SET n = d` stores 20240131000000.
     fn coerce_by_source(
         &self,
         value: TypedExpr,
@@ -198,7 +198,7 @@ impl TypedExpr {
             (TypeClass::Decimal, _) if matches!(ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => {
                 value.cast(&ColumnType::DOUBLE)
             }
-            // A TIME column is copied by its digits.
+            // A TIME column is read as a number, so `SET year_column = time_column` stores 2024 for `00:20:24`.
             (TypeClass::Time, _) if value.is_column() && *ty == ColumnType::Year => value.as_number(),
             (from, _) if from.is_temporal() && *ty == ColumnType::Year => {
                 Self::new(sql!("my_year({})", value.as_datetime()), ColumnType::Year)
@@ -280,10 +280,7 @@ fn keeps_quotient_digits(query: &Query) -> bool {
 fn returns_operand_unchanged(value: &Expr) -> bool {
     match &value.kind {
         ExprKind::Case { .. } | ExprKind::Subquery(_) => true,
-        ExprKind::Function(call) => matches!(
-            call.name.as_str(),
-            "if" | "ifnull" | "coalesce" | "nullif" | "greatest" | "least" | "min" | "max"
-        ),
+        ExprKind::Function(call) => call.has(Property::SelectsArgument),
         _ => false,
     }
 }

@@ -8,6 +8,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_tables::definition::TableDef;
 
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::expression::typed_expr::TypedExpr;
 
 impl Binder<'_> {
@@ -38,7 +39,8 @@ impl Binder<'_> {
         let (mut assigned, mut values) = (Vec::new(), Vec::new());
         for assignment in &file.set {
             let name = &assignment.column;
-            assigned.push(table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?);
+            assigned
+                .push(table.column(name).ok_or_else(|| SqlError::unknown_column(name, Clause::SelectList))?);
             values.push(assignment.value.clone());
         }
         self.input.load_data_fields = file.fields.clone().unwrap_or_default();

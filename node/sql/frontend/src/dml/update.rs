@@ -10,6 +10,7 @@ use super::super::binder::Binder;
 use super::super::scope::{BaseTable, ColumnOrigin, Scope, SelectAliasPriority, qualified_name};
 use super::super::sql::{Sql, sql};
 use super::row_key_meta;
+use crate::clause::Clause;
 use crate::expression::aggregates::reads_rows;
 use crate::expression::volatility::{calls_stored_function, sets_last_insert_id};
 
@@ -22,6 +23,13 @@ struct AssignmentTarget {
     base: usize,
     /// The column's ordinal in the base table.
     ordinal: usize,
+}
+
+/// The select list that yields the row keys and the new values, and the tables that receive them.
+struct UpdatedValues {
+    list: Vec<Sql>,
+    metas: Vec<ColumnMeta>,
+    targets: Vec<UpdateTarget>,
 }
 
 impl Binder<'_> {
@@ -44,17 +52,43 @@ impl Binder<'_> {
             || assignments
                 .iter()
                 .any(|it| calls_stored_function(&it.value) || sets_last_insert_id(&it.value));
-        // A value must not fail because of a row that LIMIT excludes. EXPLAIN would show that as a derived table.
+        // A value must not fail because of a row that LIMIT excludes.
         let may_fail = |value: &Expr| value.column_name().is_none() && reads_rows(value);
-        let sorts_first = has_side_effects
-            || rows.limit.is_some()
-                && self.output.explain_tables.is_none()
-                && assignments.iter().any(|it| may_fail(&it.value));
-        let from =
-            self.bind_dml_clauses(rows, changed.iter().map(|(at, _)| *at).collect(), "UPDATE", sorts_first)?;
-        self.enter_clause("field list", SelectAliasPriority::No);
+        let sorts_first =
+            has_side_effects || rows.limit.is_some() && assignments.iter().any(|it| may_fail(&it.value));
+        let tables = changed.iter().map(|(at, _)| *at).collect();
+        let (from, UpdatedValues { list, metas, mut targets }) =
+            self.bind_dml_clauses(rows, tables, "UPDATE", sorts_first, |binder| {
+                binder.bind_assignments(rows, assignments, &destinations, &changed)
+            })?;
+        let scope = self.scopes.pop().unwrap_or_default();
+        self.output.locking = true;
+        let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
+        select.require_index_tables = self.tables_checked_by_safe_updates(rows, &scope)?;
+        for (target, (at, base)) in targets.iter_mut().zip(&changed) {
+            let mode = self.mode().for_dml_source();
+            target.write_filter =
+                self.with_mode(mode, |binder| binder.plan_view_checks(&scope, *at, *base))?;
+        }
+        Ok(Statement::Update(Update {
+            select,
+            targets,
+            is_multi_table: scope.tables.len() > 1,
+            ignore: rows.ignore,
+        }))
+    }
+
+    /// Binds the assignments. `changed` is as for [`Self::check_one_base_table_per_view`].
+    fn bind_assignments(
+        &mut self,
+        rows: &RowSelectionClauses,
+        assignments: &[Assignment],
+        destinations: &[AssignmentTarget],
+        changed: &[(usize, usize)],
+    ) -> SqlResult<UpdatedValues> {
+        self.enter_clause(Clause::SelectList, SelectAliasPriority::No);
         let (mut list, mut metas, mut targets) = (Vec::new(), Vec::new(), Vec::new());
-        for (at, base) in &changed {
+        for (at, base) in changed {
             let BaseTable { table, key } = self.scope().tables[*at].bases[*base].clone();
             targets.push(UpdateTarget {
                 table,
@@ -66,8 +100,8 @@ impl Binder<'_> {
             list.push(key);
             metas.push(row_key_meta());
         }
-        self.check_one_base_table_per_view(&changed)?;
-        self.check_multi_alias_key_update(&destinations)?;
+        self.check_one_base_table_per_view(changed)?;
+        self.check_multi_alias_key_update(destinations)?;
         let assigned: Vec<_> =
             destinations.iter().map(|destination| (destination.table, destination.column)).collect();
         let in_place_table = self.table_updated_in_place(rows, &assigned);
@@ -107,20 +141,7 @@ impl Binder<'_> {
             list.push(new_value.sql());
             metas.push(ColumnMeta::expression(defined.name.clone(), new_value.ty));
         }
-        self.mode.target_tables.clear();
-        let scope = self.scopes.pop().unwrap_or_default();
-        self.output.locking = true;
-        let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
-        select.require_index_tables = self.tables_checked_by_safe_updates(rows, &scope)?;
-        for (target, (at, base)) in targets.iter_mut().zip(&changed) {
-            target.write_filter = self.plan_view_checks(&scope, *at, *base)?;
-        }
-        Ok(Statement::Update(Update {
-            select,
-            targets,
-            is_multi_table: scope.tables.len() > 1,
-            ignore: rows.ignore,
-        }))
+        Ok(UpdatedValues { list, metas, targets })
     }
 
     fn resolve_assignment_targets(
@@ -128,7 +149,7 @@ impl Binder<'_> {
         tables: &TableRef,
         assignments: &[Assignment],
     ) -> SqlResult<Vec<AssignmentTarget>> {
-        let scope = Scope { clause: "field list", ..self.resolve_table_scope(tables)? };
+        let scope = Scope { clause: Clause::SelectList, ..self.resolve_table_scope(tables)? };
         let resolve_destination = |assignment: &Assignment| -> SqlResult<AssignmentTarget> {
             let found = scope.find_column(&assignment.qualifier, &assignment.column)?;
             let Some((at, column)) = found else {

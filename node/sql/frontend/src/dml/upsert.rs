@@ -13,6 +13,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType};
 use node_tables::definition::TableDef;
 
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::coerce::integer_literal;
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
@@ -54,12 +55,11 @@ impl Binder<'_> {
             || select.items.iter().filter_map(SelectListItem::expr).any(has_aggregate);
         let Some(from) = select.from.as_ref().filter(|_| !is_grouped) else { return Ok(Scope::new()) };
         let (tables, cte_count) = (self.output.tables.clone(), self.ctes.len());
-        let metadata_only = std::mem::replace(&mut self.mode.metadata_only, true);
-        self.bind_with_clause(&query.with)?;
+        self.with_mode(self.mode().for_metadata(), |binder| binder.bind_with_clause(&query.with))?;
         let scope = self.resolve_table_scope(from)?;
         self.ctes.truncate(cte_count);
-        (self.output.tables, self.mode.metadata_only) = (tables, metadata_only);
-        Ok(Scope { clause: "field list", ..scope })
+        self.output.tables = tables;
+        Ok(Scope { clause: Clause::SelectList, ..scope })
     }
 
     /// Binds the assignments. Also returns the columns that they read from the tables of INSERT … SELECT.
@@ -73,7 +73,7 @@ impl Binder<'_> {
             return Ok((None, Vec::new()));
         }
         let (alias, alias_columns) = insert.row_alias.clone().unzip();
-        self.mode.duplicate = Some(OnDuplicateKeyContext {
+        self.row_scope = Some(OnDuplicateKeyContext {
             table: table.clone(),
             alias,
             alias_columns: alias_columns.unwrap_or_default(),
@@ -86,7 +86,8 @@ impl Binder<'_> {
         self.scopes.push(Scope::new());
         let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
         for Assignment { column: name, value, .. } in &insert.on_duplicate {
-            let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
+            let ordinal =
+                table.column(name).ok_or_else(|| SqlError::unknown_column(name, Clause::SelectList))?;
             let target = self.output.accesses.insert_target();
             self.output.accesses.require(target.as_ref(), &table.columns[ordinal].name, Privileges::UPDATE);
             // Assigning DEFAULT to a generated column has no effect.
@@ -113,12 +114,12 @@ impl Binder<'_> {
                 TypedExprKind::DerivedColumn(saved.as_stored_in_column(&table.columns[ordinal])),
                 ty.clone(),
             );
-            if let Some(row) = &mut self.mode.duplicate {
+            if let Some(row) = &mut self.row_scope {
                 row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
             }
         }
         self.scopes.pop();
-        let selected = self.mode.duplicate.take().map(|row| row.selected).unwrap_or_default();
+        let selected = self.row_scope.take().map(|row| row.selected).unwrap_or_default();
         if list.is_empty() {
             list.push(Sql::from(1));
             metas.push(ColumnMeta::expression("1", ColumnType::BIGINT));
@@ -134,7 +135,7 @@ impl Binder<'_> {
         qualifier: &[String],
         name: &str,
     ) -> SqlResult<Option<TypedExpr>> {
-        let Some(row) = &mut self.mode.duplicate else { return Ok(None) };
+        let Some(row) = &mut self.row_scope else { return Ok(None) };
         if let Some((table, column)) = row.source.find_column(qualifier, name)? {
             if qualifier
                 .iter()
@@ -143,7 +144,7 @@ impl Binder<'_> {
                 .all(|(written, own)| written == own)
                 && row.table.column(name).is_some()
             {
-                return Err(SqlError::ambiguous_column(qualified_name(qualifier, name), "field list"));
+                return Err(SqlError::ambiguous_column(qualified_name(qualifier, name), Clause::SelectList));
             }
             let bind = BindParameterSource::New(row.table.columns.len() + row.selected.len());
             row.selected.push(Expr::synthetic(ExprKind::Column {
@@ -177,7 +178,7 @@ impl Binder<'_> {
 
     /// Returns a column of the existing row or of the new row in ON DUPLICATE KEY UPDATE.
     pub(crate) fn duplicate_key_row_value(&mut self, ordinal: usize, new: bool) -> TypedExpr {
-        let Some(row) = &self.mode.duplicate else { return TypedExpr::null(ColumnType::Null) };
+        let Some(row) = &self.row_scope else { return TypedExpr::null(ColumnType::Null) };
         self.output.accesses.record_column_read(
             self.output.accesses.insert_target().as_ref(),
             &row.table.columns[ordinal].name,

@@ -1,15 +1,15 @@
 //! Binding of aggregate functions and window functions.
 
-use node_sql_catalog::parameters::ParameterBinding;
-use node_sql_functions::quotient_scale;
+use node_sql_catalog::parameters::{ParameterBinding, ParameterContext};
+use node_sql_functions::{Nullability, ReturnType, quotient_scale};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
 
 use super::binary_strings::unify_charsets;
-use super::functions::argument_count_error;
 use super::functions::json::with_text_keys;
+use super::functions::{CallSignature, CustomFunction, argument_count_error, custom};
 use super::type_rules::{
     TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, returned_argument_type,
     type_class,
@@ -17,8 +17,35 @@ use super::type_rules::{
 use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use super::windows::find_window_function;
 use crate::binder::Binder;
+use crate::clause::Clause;
+use crate::mode::BindMode;
 use crate::scope::{Scope, SelectAliasPriority};
 use crate::sql::{Sql, quote_text, sql};
+
+pub(super) const FUNCTIONS: &[CustomFunction] = &[
+    aggregate("avg sum(real) any?"),
+    aggregate("bit_and bit_or bit_xor(any:bytes) any!"),
+    aggregate("count([any, …]) int!"),
+    aggregate("group_concat(any, …) any?, sorts"),
+    aggregate("json_arrayagg(json) json?, sorts"),
+    aggregate("json_objectagg(any, json) json?, sorts"),
+    aggregate("max min(text) any?, selects, keeps small integers, keeps bigint").length_of_longest_operand(),
+    aggregate("std stddev stddev_pop stddev_samp var_pop var_samp variance(any:decimal) double?"),
+    window_function("cume_dist percent_rank() double!"),
+    window_function("dense_rank rank row_number() unsigned!"),
+    window_function("first_value last_value(any) any?"),
+    window_function("lag lead(any:peer[, any:offset, any:peer]) any?"),
+    window_function("nth_value(any, any:count) any?"),
+    window_function("ntile(any:count) unsigned!"),
+];
+
+const fn aggregate(declaration: &'static str) -> CustomFunction {
+    custom(declaration, |binder, call| binder.bind_aggregate(call, AggregateOrWindowKind::Aggregate))
+}
+
+const fn window_function(declaration: &'static str) -> CustomFunction {
+    custom(declaration, |binder, call| binder.bind_aggregate(call, AggregateOrWindowKind::Window))
+}
 
 /// Returns whether an expression calls an aggregate function, ignoring its subqueries.
 pub(crate) fn has_aggregate(expr: &Expr) -> bool {
@@ -79,6 +106,7 @@ fn as_read_from_temp_table(value: TypedExpr, rounds: bool) -> TypedExpr {
 
         TypedExprKind::Conditional(_)
         | TypedExprKind::StringWithNumber(..)
+        | TypedExprKind::TimeWithoutDate { .. }
         | TypedExprKind::TemporalString { .. } => {
             let as_text = value.has_own_numeric_value() && type_class(&value.ty) == TypeClass::Text;
             if as_text { sql!("my_text({})", sql) } else { sql }
@@ -92,7 +120,7 @@ fn as_read_from_temp_table(value: TypedExpr, rounds: bool) -> TypedExpr {
 
 impl Binder<'_> {
     /// Binds a call of an aggregate or window function.
-    pub(crate) fn bind_aggregate(
+    fn bind_aggregate(
         &mut self,
         call: &FunctionCall,
         function_kind: AggregateOrWindowKind,
@@ -101,10 +129,42 @@ impl Binder<'_> {
         let here = self.scopes.len().saturating_sub(1);
         let use_counts: Vec<usize> = self.scopes.iter().map(|scope| scope.column_uses.len()).collect();
         let referenced_scopes = std::mem::take(&mut self.referenced_scopes);
-        let outer = std::mem::replace(&mut self.mode.in_aggregate, call.over.is_none());
+        let outer = self.mode().in_aggregate;
         // Names in the arguments resolve to columns before select-list aliases.
         let alias_use =
             std::mem::replace(&mut self.scope_mut().alias_lookup, SelectAliasPriority::AfterColumns);
+        let mode = BindMode { in_aggregate: call.over.is_none(), ..self.mode().clone() };
+        let (value, owner_scope, at) =
+            self.with_mode(mode, |binder| binder.place_aggregate(call, function_kind))?;
+        self.scope_mut().alias_lookup = alias_use;
+        self.referenced_scopes |= referenced_scopes;
+        if outer && at < here {
+            // This aggregate is nested in another. Tell the enclosing aggregate that it uses a value of the
+            // query just inside the one that owns this aggregate.
+            self.referenced_scopes = referenced_scopes | 1 << (at + 1).min(63);
+        }
+        let Some(scope) = self.scopes.get_mut(at) else { return Ok(value) };
+        if call.over.is_some() {
+            return Ok(value);
+        }
+        if at > owner_scope && at != here || outer && at == here {
+            return Err(SqlError::misused_aggregate());
+        }
+        scope.column_uses.truncate(use_counts[at]);
+        scope.has_aggregates = true;
+        // Wrap an outer query's aggregate in a subquery, because SQLite then accepts it even in clauses that
+        // allow no aggregates.
+        Ok(if at < here { wrap_in_subquery(value, "") } else { value })
+    }
+
+    /// Binds the call for the query that computes it. Also returns the scope of the query that owns the aggregate, and
+    /// that of the query that computes it.
+    fn place_aggregate(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: AggregateOrWindowKind,
+    ) -> SqlResult<(TypedExpr, usize, usize)> {
+        let here = self.scopes.len().saturating_sub(1);
         let mut value = self.bind_aggregate_call(call, function_kind, None)?;
         // An aggregate belongs to the innermost query whose columns it references.
         let named = self.referenced_scopes & (u64::MAX >> (63 - here.min(63)));
@@ -112,8 +172,7 @@ impl Binder<'_> {
             if call.over.is_some() { here } else { named.checked_ilog2().map_or(here, |at| at as usize) };
         // If the query that owns the aggregate is in a clause that allows no aggregates, such as WHERE, the
         // aggregate belongs to the next inner query that allows one.
-        let allows_aggregates =
-            |scope: &Scope| scope.targets.is_empty() && !matches!(scope.clause, "where clause" | "on clause");
+        let allows_aggregates = |scope: &Scope| scope.targets.is_empty() && !scope.clause.selects_rows();
         let is_allowed_at = |at: &usize| self.scopes.get(*at).is_none_or(allows_aggregates);
         // An aggregate that references no columns may also belong to an enclosing query.
         let outer_scopes = if named == 0 { 0..owner_scope } else { 0..0 };
@@ -135,26 +194,7 @@ impl Binder<'_> {
                 (None, false) => value,
             };
         }
-        self.scope_mut().alias_lookup = alias_use;
-        self.mode.in_aggregate = outer;
-        self.referenced_scopes |= referenced_scopes;
-        if outer && at < here {
-            // This aggregate is nested in another. Tell the enclosing aggregate that it uses a value of the
-            // query just inside the one that owns this aggregate.
-            self.referenced_scopes = referenced_scopes | 1 << (at + 1).min(63);
-        }
-        let Some(scope) = self.scopes.get_mut(at) else { return Ok(value) };
-        if call.over.is_some() {
-            return Ok(value);
-        }
-        if at > owner_scope && at != here || outer && at == here {
-            return Err(SqlError::misused_aggregate());
-        }
-        scope.column_uses.truncate(use_counts[at]);
-        scope.has_aggregates = true;
-        // Wrap an outer query's aggregate in a subquery, because SQLite then accepts it even in clauses that
-        // allow no aggregates.
-        Ok(if at < here { wrap_in_subquery(value, "") } else { value })
+        Ok((value, owner_scope, at))
     }
 
     /// Rejects a window function without OVER (error 3579) or in a clause that does not allow one (3593).
@@ -170,7 +210,7 @@ impl Binder<'_> {
             ));
         }
         let is_allowed_here =
-            !self.mode.in_aggregate && matches!(self.scope().clause, "field list" | "order clause");
+            !self.mode().in_aggregate && matches!(self.scope().clause, Clause::SelectList | Clause::OrderBy);
         let misplaced = (call.over.is_some() && !is_allowed_here).then(|| call.name.clone());
         let misplaced = misplaced.or_else(|| call.args.iter().find_map(find_window_function));
         match misplaced {
@@ -232,8 +272,9 @@ impl Binder<'_> {
             }
         }
         if (over.is_some() || call.distinct) && reads_rows {
-            // MySQL first writes the rows to a temporary table, which rounds decimals to their display scale
-            // and turns the results of IF and CASE into plain strings.
+            // MySQL first writes the rows to a temporary table, which rounds decimals to their display scale and turns
+            // the results of IF and CASE into plain strings. For `n = 2`, `SUM(DISTINCT n / 3) * 3` is 2.0001, whereas
+            // `SUM(n / 3) * 3` is 2.0000.
             let rounds = over.is_some() || matches!(&*call.name, "sum" | "avg");
             args = args.into_iter().map(|arg| as_read_from_temp_table(arg, rounds)).collect();
         }
@@ -400,7 +441,8 @@ impl Binder<'_> {
         let digits = quotient_scale(scale, 0, more);
         let average = TypedExpr::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty)
             .with_extended_scale();
-        // MySQL reads an average as an integer through a double, and so rounds half to even.
+        // MySQL reads an average as an integer through a double, and so rounds half to even. For the values 2 and 3,
+        // `AVG(n) | 0` is 2, whereas `2.5 | 0` is 3.
         if over.is_empty() {
             average.with_integer(|average| sql!("to_bits({})", average.as_real()))
         } else {
@@ -410,8 +452,8 @@ impl Binder<'_> {
 
     fn bind_group_concat(&mut self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<TypedExpr> {
         let separator = quote_text(call.separator.as_deref().unwrap_or(","));
-        // With DISTINCT or ORDER BY, a BIT value is written as a decimal number, but the result is still
-        // binary.
+        // With DISTINCT or ORDER BY, a BIT value is written as a decimal number, but the result is still binary. For
+        // the value 65, `GROUP_CONCAT(b)` is `A`, and `GROUP_CONCAT(DISTINCT b)` is `65`.
         let sorted = call.distinct || !call.order_by.is_empty();
         let in_bytes = |arg: &TypedExpr| match arg.ty {
             ColumnType::Bit(_) if sorted => {
@@ -442,7 +484,7 @@ impl Binder<'_> {
                 let arg = usize::try_from(position)
                     .ok()
                     .and_then(|position| call.args.get(position.wrapping_sub(1)));
-                let unknown = || SqlError::unknown_column(position.to_string(), "order clause");
+                let unknown = || SqlError::unknown_column(position.to_string(), Clause::OrderBy);
                 term.expr = arg.ok_or_else(unknown)?.clone();
             }
         }
@@ -498,14 +540,14 @@ impl Binder<'_> {
             return TypedExpr::new(sql, window_value_type(&ty)).with_combined_coercibility(&values);
         }
         let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
-        let ty = match call.name.as_str() {
-            "row_number" | "rank" | "dense_rank" | "ntile" => ColumnType::BIGINT_UNSIGNED,
-            "percent_rank" | "cume_dist" => ColumnType::DOUBLE,
+        let signature = call.signature();
+        let ty = match signature.map(|it| it.return_type) {
+            Some(ReturnType::Unsigned) => ColumnType::BIGINT_UNSIGNED,
+            Some(ReturnType::Double) => ColumnType::DOUBLE,
             _ => args.first().map_or(ColumnType::Null, |arg| window_value_type(&arg.ty)),
         };
         let mut result = TypedExpr::new(sql!("{}({}){}", call.name.as_str(), list, over), ty);
-        let never_null = ["row_number", "rank", "dense_rank", "ntile", "percent_rank", "cume_dist"];
-        result.nullable = !never_null.contains(&call.name.as_str());
+        result.nullable = signature.is_none_or(|it| it.metadata.nullable != Nullability::Never);
         result.with_combined_coercibility(&args[..args.len().min(1)])
     }
 }
@@ -522,11 +564,10 @@ pub(crate) fn collate_suffix(value: &TypedExpr) -> Sql {
 }
 
 /// Returns the position and the smallest value of a window function's row count or offset.
-pub(super) fn window_count_argument(call: &FunctionCall) -> Option<(usize, i64)> {
-    match call.name.as_str() {
-        "ntile" => Some((0, 1)),
-        "lag" | "lead" => Some((1, 0)),
-        "nth_value" => Some((1, 1)),
+fn window_count_argument(call: &FunctionCall) -> Option<(usize, i64)> {
+    let signature = call.signature()?;
+    (0..call.args.len()).find_map(|position| match signature.argument(position).parameter_context()? {
+        ParameterContext::CountFrom(least) => Some((position, least)),
         _ => None,
-    }
+    })
 }

@@ -3,21 +3,25 @@
 //! The hint is `column IS NOT values`, on the index's hidden column. The column is text and the values are a binary
 //! string, so the hint is true for every row that the search finds, and a scan may ignore it.
 
+use node_sql_functions::Volatility;
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_parser::parse_expression_text;
 use node_sql_types::error::SqlResult;
 
 use crate::binder::Binder;
+use crate::expression::aggregates::has_aggregate_or_window;
+use crate::expression::functions::CallSignature;
 use crate::query::scan_hints::is_literal_or_parameter;
 use crate::sql::{Sql, sql};
 
 /// Returns whether evaluating an expression once more has no effect.
 fn is_repeatable(expr: &Expr) -> bool {
-    !expr.contains(|part| match &part.kind {
-        ExprKind::Column { .. } | ExprKind::Cast(..) => false,
-        ExprKind::Function(call) => call.database.is_some() || !call.name.starts_with("json_"),
-        _ => !is_literal_or_parameter(part),
-    })
+    !has_aggregate_or_window(expr)
+        && !expr.contains(|part| match &part.kind {
+            ExprKind::Column { .. } | ExprKind::Cast(..) => false,
+            ExprKind::Function(call) => call.volatility() != Some(Volatility::Immutable),
+            _ => !is_literal_or_parameter(part),
+        })
 }
 
 /// Splits `column` or `column->path`.

@@ -40,8 +40,8 @@ impl TypedExpr {
         if *ty == ColumnType::Year && type_class(&self.ty).is_temporal() {
             return Self::new(sql!("my_year({})", self.as_datetime()), ty.clone());
         }
-        // When a conditional expression with a string result is cast to an integer, MySQL parses the string
-        // instead of using the selected branch's numeric value.
+        // When a conditional expression with a string result is cast to an integer, MySQL parses the string instead of
+        // using the selected branch's numeric value. For a DATE, `CAST(IF(1, d, 'x') AS SIGNED)` is 2024, not 20240131.
         let is_text = matches!(type_class(&self.ty), TypeClass::Text | TypeClass::Blob);
         let read = (self.has_own_numeric_value() || self.has_own_temporal_value())
             && is_text
@@ -88,7 +88,8 @@ impl TypedExpr {
             ColumnType::Int { unsigned: false, .. } => match from {
                 TypeClass::Int if !self.ty.is_unsigned() => sql,
                 _ if self.has_own_integer() => self.as_bitwise_operand(),
-                // An unsigned branch wraps around, whereas a decimal is clamped.
+                // With the largest BIGINT UNSIGNED in `u`, `CAST(IF(1, u, -1) AS SIGNED)` wraps around to -1. A plain
+                // decimal of that size is clamped.
                 TypeClass::Decimal if self.as_conditional().is_some() => self.as_bitwise_operand(),
                 TypeClass::Decimal => sql!("cast_int({})", sql),
                 _ => sql!("to_bits({})", self.check_bigint_range(sql)),
@@ -162,8 +163,9 @@ impl Binder<'_> {
         }
         let cast = value.cast(ty).restricted_to_charset(&value);
         if type_class(ty) == TypeClass::Double {
-            self.keep_bound_dates(inner);
+            self.keep_sent_dates(inner);
             // Unlike other floating-point numbers, the result is truncated where an integer is needed.
+            // `CAST(1.7 AS DOUBLE) | 0` is 1, but `1.7e0 | 0` is 2.
             return Ok(
                 cast.with_integer(|cast| sql!("CAST({} AS INTEGER)", cast.check_bigint_range(cast.sql())))
             );
@@ -221,7 +223,8 @@ impl Binder<'_> {
             _ => return Err(SqlError::syntax(&self.source_text(inner), 1)),
         };
         if collation == Collation::binary() {
-            // Unlike a hexadecimal literal, the result cannot be used as a number.
+            // Unlike a hexadecimal literal, the result is parsed as a string: `x'41' + 0` is 65, but
+            // `_binary x'41' + 0` is 0.
             let ty = ColumnType::VarBinary(bytes.len() as u32);
             let value = TypedExpr::new(TypedExpr::literal(Value::Bytes(bytes), ty.clone()).sql(), ty);
             return Ok(value.not_null().with_coercibility(Coercibility::Coercible));

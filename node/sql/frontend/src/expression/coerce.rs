@@ -31,6 +31,7 @@ impl TypedExpr {
             | TypedExprKind::SelectedJson { text: sql, .. }
             | TypedExprKind::StringWithNumber(sql, _)
             | TypedExprKind::TimeWithString { time: sql, .. }
+            | TypedExprKind::TimeWithoutDate { datetime: sql, .. }
             | TypedExprKind::WidenedDate { value: sql, .. }
             | TypedExprKind::NumberWithInteger { number: sql, .. }
             | TypedExprKind::TemporalString { text: sql, .. }
@@ -128,12 +129,14 @@ impl TypedExpr {
         Self { nullable: self.nullable, ..Self::new(sql, ColumnType::VarBinary(bits.into())) }
     }
 
-    /// Returns whether the expression has a numeric value of its own, which numeric contexts use instead of
-    /// parsing its string form.
+    /// Returns whether the expression has a numeric value of its own, which numeric contexts use instead of parsing its
+    /// string form. For a DATE, `IF(1, d, 'x') + 0` is 20240131, whereas the string `'2024-01-31'` would be 2024.
     pub(crate) fn has_own_numeric_value(&self) -> bool {
         match &self.node {
             TypedExprKind::Conditional(choice) => choice.has_numeric_value(),
-            TypedExprKind::StringWithNumber(..) | TypedExprKind::TemporalString { .. } => true,
+            TypedExprKind::StringWithNumber(..)
+            | TypedExprKind::TemporalString { .. }
+            | TypedExprKind::TimeWithoutDate { .. } => true,
             _ => false,
         }
     }
@@ -179,7 +182,8 @@ impl TypedExpr {
                 );
             }
             TypedExprKind::StringWithNumber(_, number) => return (**number).clone(),
-            TypedExprKind::TemporalString { text, .. } => {
+            TypedExprKind::TemporalString { text, .. }
+            | TypedExprKind::TimeWithoutDate { datetime: text, .. } => {
                 return Self::new(sql!("{}(temporal_number({}))", sql_function, text), ColumnType::DOUBLE);
             }
             _ => {}
@@ -321,7 +325,7 @@ impl TypedExpr {
     /// Returns whether the expression has a date or time value of its own, which date and time functions use
     /// instead of parsing its string form.
     pub(crate) fn has_own_temporal_value(&self) -> bool {
-        matches!(self.node, TypedExprKind::TemporalString { .. })
+        matches!(self.node, TypedExprKind::TemporalString { .. } | TypedExprKind::TimeWithoutDate { .. })
             || self.as_conditional().is_some_and(ConditionalExpr::has_temporal_value)
     }
 
@@ -333,9 +337,9 @@ impl TypedExpr {
     /// string `10:11:12` is parsed as the date 2010-11-12.
     pub(crate) fn as_datetime(&self) -> Sql {
         match &self.node {
-            TypedExprKind::TemporalString { date, .. } | TypedExprKind::CastParameter { bound: date, .. } => {
-                date.clone()
-            }
+            TypedExprKind::TemporalString { date, .. }
+            | TypedExprKind::TimeWithoutDate { datetime: date, .. }
+            | TypedExprKind::CastParameter { bound: date, .. } => date.clone(),
             TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_date(self),
             // A bound time gets the zero date instead.
             TypedExprKind::Parameter(_) if type_class(&self.ty) == TypeClass::Time => {
@@ -382,9 +386,9 @@ impl TypedExpr {
     /// Returns the SQL of the value as a time argument. The time of a DATE is midnight.
     pub(crate) fn as_time(&self) -> Sql {
         match &self.node {
-            TypedExprKind::TemporalString { time, .. } | TypedExprKind::CastParameter { bound: time, .. } => {
-                time.clone()
-            }
+            TypedExprKind::TemporalString { time, .. }
+            | TypedExprKind::TimeWithoutDate { time, .. }
+            | TypedExprKind::CastParameter { bound: time, .. } => time.clone(),
             TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
             // When a subquery's result is used as a time, MySQL reads it as a string.
             TypedExprKind::Subquery { reads_tables: true, .. } => self.sql(),
@@ -463,9 +467,9 @@ fn enum_display_sql(ty: &ColumnType, sql: Sql) -> Sql {
     }
 }
 
-/// Returns the option that tells the string-to-number function `my_num` how many trailing non-numeric
-/// characters MySQL ignores without a warning: any number in a TEXT column, and two bytes in a short VARCHAR
-/// column.
+/// Returns the option that tells the string-to-number function `my_num` which trailing characters MySQL ignores without
+/// a warning: any in a TEXT column, and exactly two bytes in a short VARCHAR column. `UPDATE t SET n = c + 0` therefore
+/// succeeds in strict mode if `c` is `'12px'`, and applications can depend on that.
 pub(crate) fn numeric_suffix_tolerance(ty: &ColumnType, is_column: bool) -> &'static str {
     match ty {
         _ if !is_column => "",

@@ -105,14 +105,14 @@ impl TypedExpr {
             .map(Borrow::<Self>::borrow)
             .filter_map(DerivedCollation::from_expr)
             .reduce(|one, other| one.combine(other).unwrap_or(one));
-        // In a string, a BIT value counts as a binary column.
-        let has_bits = self.is_binary_string()
-            && operands.iter().any(|operand| matches!(operand.borrow().ty, ColumnType::Bit(_)));
+        // A BIT value takes part in a binary result as its bytes.
+        let is_bits = |operand: &&Self| self.is_binary_string() && matches!(operand.ty, ColumnType::Bit(_));
+        let bits = operands.iter().map(Borrow::<Self>::borrow).filter(is_bits);
         let lowest = derived
             .map(|derived| derived.coercibility)
             .into_iter()
             .chain(binary_coercibility(operands))
-            .chain(has_bits.then_some(Coercibility::Implicit))
+            .chain(bits.map(|operand| operand.coercibility))
             .min();
         self.with_coercibility(lowest.unwrap_or(Coercibility::Coercible))
     }

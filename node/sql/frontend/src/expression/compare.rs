@@ -13,13 +13,13 @@ use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
 
-use super::aggregates::reads_rows;
 use super::binary_strings::{overriding_collation, unify_charsets};
 use super::collations::illegal_mix_error;
 use super::json_values::booleans_as_json;
 use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
 use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::binder::Binder;
+use crate::mode::Usage;
 use crate::sql::{Sql, sql};
 
 pub(crate) use dates::{invalid_date_as_zero, is_date};
@@ -127,10 +127,11 @@ impl Binder<'_> {
         op: BinaryOp,
         left: &Expr,
         right: &Expr,
+        usage: Usage,
     ) -> SqlResult<TypedExpr> {
         match (&left.kind, &right.kind) {
             (ExprKind::Row(l), ExprKind::Row(r)) if l.len() == r.len() => {
-                return self.bind_row_comparison(op, l, r);
+                return self.bind_row_comparison(op, l, r, usage);
             }
             (ExprKind::Row(_) | ExprKind::Subquery(_), ExprKind::Row(_) | ExprKind::Subquery(_))
                 if may_be_row_valued(left) || may_be_row_valued(right) =>
@@ -165,7 +166,7 @@ impl Binder<'_> {
         let [mut one, mut other] = operands;
         one.inherit_collation(&other);
         other.inherit_collation(&one);
-        if matches!(self.scope().clause, "where clause" | "on clause") {
+        if self.scope().clause.selects_rows() {
             one = one.into_search_value(&other);
             other = other.into_search_value(&one);
         }
@@ -223,30 +224,6 @@ impl Binder<'_> {
     /// a query with aggregates, because removing an aggregate would change the number of result rows.
     fn can_fold_to_null(&self, value: &TypedExpr) -> bool {
         value.is_null_literal() && !self.scopes.iter().any(|scope| scope.has_aggregates)
-    }
-
-    /// In a condition, MySQL caches the constant strings of IN and BETWEEN, which then lose their own numeric values.
-    fn cache_constant_strings<'e>(
-        &self,
-        operands: &mut [TypedExpr],
-        written: impl IntoIterator<Item = &'e Expr>,
-    ) {
-        let is_affected = |operand: &TypedExpr| {
-            type_class(&operand.ty) == TypeClass::Text && operand.has_own_numeric_value()
-        };
-        if !matches!(self.scope().clause, "where clause" | "on clause" | "having clause")
-            || !operands.iter().any(is_affected)
-        {
-            return;
-        }
-
-        let (varying, constant): (Vec<_>, Vec<_>) =
-            operands.iter_mut().zip(written).partition(|(_, expr)| reads_rows(expr));
-        for (operand, _) in
-            constant.into_iter().filter(|(operand, _)| !varying.is_empty() && is_affected(operand))
-        {
-            operand.node = TypedExprKind::Computed(operand.sql());
-        }
     }
 
     /// Chooses one collation for comparing the first operand with all the others (IN, BETWEEN, CASE). The

@@ -93,8 +93,8 @@ impl ConditionalExpr {
     pub(crate) fn has_temporal_value(&self) -> bool {
         self.has_temporal_value
     }
-    /// Returns the SQL of a numeric IF or CASE in which each branch keeps its own scale. String functions use
-    /// this form.
+    /// Returns the SQL of a numeric IF or CASE in which each branch keeps its own scale. String functions use this
+    /// form. `CONCAT(IF(1, 1, 2.50))` is `'1'`, not `'1.00'`.
     pub(crate) fn sql_keeping_branch_scale(&self) -> Option<Sql> {
         match self.selector {
             BranchSelector::Elt(_) => None,
@@ -166,8 +166,8 @@ fn branch_as_string(value: &TypedExpr) -> Sql {
     }
 }
 
-/// Converts the result of NULLIF to an integer, because temporal functions read it as a number without
-/// fractional seconds.
+/// Converts the result of NULLIF to an integer, because temporal functions read it as a number without fractional
+/// seconds. `TIME(NULLIF('10:11:12', 0))` is `00:00:10`.
 fn as_whole_seconds(choice: &TypedExpr) -> Sql {
     match (type_class(&choice.ty), &choice.node) {
         (TypeClass::Decimal | TypeClass::Double, _) => choice.cast(&ColumnType::BIGINT).sql(),

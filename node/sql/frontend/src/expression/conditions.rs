@@ -14,6 +14,8 @@ use super::compare::join_as_balanced_tree;
 use super::result_types::is_constant;
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
+use crate::clause::Clause;
+use crate::mode::Usage;
 use crate::sql::{Sql, sql};
 
 /// One of the terms that AND joins in a WHERE or ON condition.
@@ -47,7 +49,7 @@ impl Binder<'_> {
     /// subqueries before them. The others may still be tested earlier, or be answered by an index.
     fn keep_after_subqueries(&self, conjuncts: Vec<Conjunct<'_>>) -> Vec<Sql> {
         let last = conjuncts.iter().rposition(|conjunct| conjunct.depends_on_order);
-        let Some(last) = last.filter(|_| self.scope().clause == "where clause") else {
+        let Some(last) = last.filter(|_| self.scope().clause == Clause::Where) else {
             return conjuncts.into_iter().map(|conjunct| conjunct.sql).collect();
         };
         let rows = self.current_row_arguments();
@@ -93,28 +95,15 @@ impl Binder<'_> {
 
     /// Binds a condition that selects rows or groups.
     pub(crate) fn bind_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        self.bind_boolean(expr, true)
+        self.bind_boolean(expr, Usage::Filter)
     }
 
-    /// Binds the operand of NOT, IS TRUE or a similar test.
-    pub(super) fn bind_tested_operand(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        let is_filter = std::mem::take(&mut self.mode.is_filter);
-        self.bind_boolean(expr, is_filter)
-    }
-
-    fn bind_boolean(&mut self, expr: &Expr, is_filter: bool) -> SqlResult<Sql> {
+    pub(super) fn bind_boolean(&mut self, expr: &Expr, usage: Usage) -> SqlResult<Sql> {
         self.expect_type(expr, ParameterType::Int);
         if let Some(found) = self.bind_match_condition(expr)? {
             return Ok(found);
         }
-        self.mode.is_filter = is_filter
-            && matches!(
-                expr.kind,
-                ExprKind::Binary(BinaryOp::And | BinaryOp::Or, ..)
-                    | ExprKind::Not(_)
-                    | ExprKind::IsBool(_, Some(_), _)
-            );
-        Ok(self.bind_expr(expr)?.as_boolean())
+        Ok(self.bind_expr_as(expr, usage)?.as_boolean())
     }
 
     /// Binds the condition of IF or CASE. A JSON value is converted to a number before it is tested.
@@ -133,10 +122,11 @@ impl Binder<'_> {
         op: BinaryOp,
         left: &Expr,
         right: &Expr,
+        usage: Usage,
     ) -> SqlResult<TypedExpr> {
-        let is_filter = std::mem::take(&mut self.mode.is_filter);
+        let usage = if op == BinaryOp::Xor { Usage::Value } else { usage };
         let (was_valid, earlier_calls) = (self.output.invalid_number.is_none(), self.volatility.calls);
-        let (l, r) = (self.bind_boolean(left, is_filter)?, self.bind_boolean(right, is_filter)?);
+        let (l, r) = (self.bind_boolean(left, usage)?, self.bind_boolean(right, usage)?);
         if was_valid
             && self.output.invalid_number.is_some()
             && op == BinaryOp::Or
@@ -147,7 +137,8 @@ impl Binder<'_> {
             return Ok(TypedExpr::new(Sql::from(1), ColumnType::BIGINT));
         }
         // In a filter, the dummy subquery would hide the operand from the indexes.
-        let needs_order = !is_filter || self.volatility.calls > earlier_calls && left.has_subquery();
+        let needs_order =
+            usage == Usage::Value || self.volatility.calls > earlier_calls && left.has_subquery();
         let guard = |operand| if needs_order { evaluate_only_if_needed(&operand) } else { operand };
         let sql = match op {
             BinaryOp::And => sql!("({} AND {})", l, guard(r)),

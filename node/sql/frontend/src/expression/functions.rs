@@ -1,25 +1,23 @@
 //! Binding of function calls.
 //!
-//! Most built-in functions are bound from a signature that is declared next to their implementation
-//! (`functions::signature`). This module also defines the functions that need custom binding logic, because
-//! their binding depends on more than the argument types.
+//! Most built-in functions are bound from the [`Signature`] that is declared next to their implementation. The
+//! `FUNCTIONS` tables of the submodules declare those whose binding depends on more than that.
 
 mod control_flow;
 pub(crate) mod json;
 mod numbers;
+mod registry;
 mod strings;
 mod temporal;
 
-use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::OnceLock;
 
 use node_sql_functions::{
-    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,
-    ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
+    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, OperandInfo, Operands, ParameterRule, Property,
+    ReturnType, Signature,
 };
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
-use node_sql_parser::functions::{AggregateOrWindowKind, is_boolean_syntax, is_space_sensitive_function};
+use node_sql_parser::functions::{AggregateOrWindowKind, is_space_sensitive_function};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -29,117 +27,31 @@ use super::binary_strings::{adopt_charset, unify_charsets};
 use super::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::sql::{Sql, quote_text, sql};
 
-/// A built-in function with custom binding logic.
-struct SpecialCaseFunction {
-    /// The function's name and its synonyms, separated by spaces.
-    names: &'static str,
-    /// The minimum and maximum number of arguments.
-    arity: (usize, usize),
-    translate: BindCallFn,
-    result_properties: ResultMetadata,
-}
+pub use registry::{CallSignature, builtin_functions, builtin_signature};
+pub(crate) use registry::{CustomFunction, custom, is_boolean_expr};
 
-type BindCallFn = fn(&mut Binder<'_>, &FunctionCall) -> SqlResult<TypedExpr>;
-
-const fn special_case_function(
-    names: &'static str,
-    arguments: (usize, usize),
-    translate: BindCallFn,
-) -> SpecialCaseFunction {
-    SpecialCaseFunction { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
-}
-
-impl SpecialCaseFunction {
-    const fn length(mut self, length: MaxResultLength) -> Self {
-        self.result_properties.length = length;
-        self
-    }
-    const fn digits(self, digits: u32) -> Self {
-        self.length(MaxResultLength::Digits(digits))
-    }
-    /// Gives an integer result the display length of the longest operand.
-    const fn length_of_longest_operand(self) -> Self {
-        self.length(MaxResultLength::IntegerFn(|operands| {
-            operands.iter().map(|operand| operand.characters).max()
-        }))
-    }
-    const fn length_of_first_operand(self) -> Self {
-        self.length(MaxResultLength::IntegerFn(|operands| Some(operands.first()?.characters)))
-    }
-    const fn null_if_any_operand_null(mut self) -> Self {
-        self.result_properties.nullable = Nullability::IfAnyArgNullable;
-        self
-    }
-    const fn never_null(mut self) -> Self {
-        self.result_properties.nullable = Nullability::Never;
-        self
-    }
-}
-
-/// Returns all built-in functions that have custom binding logic, indexed by name.
-fn special_case_functions() -> &'static HashMap<&'static str, &'static SpecialCaseFunction> {
-    static ALL: OnceLock<HashMap<&'static str, &'static SpecialCaseFunction>> = OnceLock::new();
-    ALL.get_or_init(|| {
-        let all = [
-            control_flow::FUNCTIONS,
-            json::FUNCTIONS,
-            numbers::FUNCTIONS,
-            strings::FUNCTIONS,
-            temporal::FUNCTIONS,
-            MISC_FUNCTIONS,
-        ];
-        all.into_iter()
-            .flatten()
-            .flat_map(|special_case_function| {
-                special_case_function.names.split(' ').map(move |name| (name, special_case_function))
-            })
-            .collect()
-    })
-}
-
-/// Returns whether a lower-case name is one of MySQL's built-in functions.
-pub(crate) fn is_builtin(name: &str) -> bool {
-    special_case_functions().contains_key(name)
-        || signatures().contains_key(name)
-        || AggregateOrWindowKind::by_name(name).is_some()
-}
-
-/// Returns whether an expression is a boolean rather than a number. This matters because CHECK constraints must be
-/// boolean, and JSON distinguishes booleans from numbers.
-pub(crate) fn is_boolean_expr(expr: &Expr) -> bool {
-    let ExprKind::Function(call) = &expr.kind else { return is_boolean_syntax(expr) == Some(true) };
-    let is_boolean = |signature: &Signature| matches!(signature.return_type, ReturnType::Boolean);
-    call.database.is_none()
-        && (matches!(&*call.name, "isnull" | "regexp_like" | "strcmp")
-            || signatures().get(&*call.name).is_some_and(is_boolean))
-}
-
-/// Returns all built-in functions except aggregates, with their minimum and maximum number of arguments.
-pub fn builtin_functions() -> impl Iterator<Item = (&'static str, (usize, usize))> {
-    let special_case_function = special_case_functions()
-        .iter()
-        .map(|(name, special_case_function)| (*name, special_case_function.arity));
-    let others = signatures().iter().filter(|(name, _)| !special_case_functions().contains_key(*name));
-    special_case_function.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
-}
-
-const MISC_FUNCTIONS: &[SpecialCaseFunction] = &[
-    special_case_function("grouping", (1, UNLIMITED_ARGS), |binder, call| {
-        binder.bind_grouping_function(call)
+const MISC_FUNCTIONS: &[CustomFunction] = &[
+    custom("current_user", |binder, call| {
+        let user = binder.bind_plain_call(call)?;
+        Ok(match binder.view_definer() {
+            Some(definer) => user.with_sql(definer),
+            None => user,
+        })
     }),
-    special_case_function("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
+    custom("grouping(any, …) int!", |binder, call| binder.bind_grouping_function(call)),
+    custom("name_const(any, any) any?", |binder, call| match binder.bind_args(call)?.as_slice() {
         // NAME_CONST returns its second argument. The first only names the result column; see `source_text`.
         [name, value] if name.is_literal() && value.is_literal() && !type_class(&value.ty).is_temporal() => {
             Ok(value.clone())
         }
         _ => Err(SqlError::wrong_arguments("NAME_CONST")),
     }),
-    special_case_function("version", (0, 0), |binder, call| {
+    custom("version", |binder, call| {
         let length = binder.ctx.session.variables.get("version")?.text().len() as u32;
-        let version = binder.bind_by_signature(call, Vec::new())?;
-        Ok(TypedExpr { ty: varchar(length, Collation::system()), ..version })
+        Ok(TypedExpr { ty: varchar(length, Collation::system()), ..binder.bind_plain_call(call)? })
     }),
 ];
 
@@ -156,34 +68,9 @@ const AWS_SERVICE_FUNCTIONS: &[&str] = &[
     "lambda_sync",
 ];
 
-/// Returns the rules for the length and nullability of a function's result.
-pub(crate) fn result_properties(name: &str) -> ResultMetadata {
-    let known = signatures().get(name).map(|signature| signature.metadata);
-    known
-        .or_else(|| {
-            special_case_functions()
-                .get(name)
-                .map(|special_case_function| special_case_function.result_properties)
-        })
-        .unwrap_or(ResultMetadata::UNKNOWN)
-}
-
 pub(crate) fn argument_count_error(name: &str) -> SqlError {
     let name = name.to_ascii_uppercase();
     SqlError::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
-}
-
-/// Returns whether a function's result depends on the time or on the session.
-pub(crate) fn is_volatile(name: &str, arguments: usize) -> bool {
-    let is_niladic_form = |special_case_function: &SpecialCaseFunction| {
-        special_case_function.arity.0 == 0
-            && special_case_function
-                .names
-                .split(' ')
-                .any(|special_case_function| special_case_function == name)
-    };
-    let reads_clock = || temporal::FUNCTIONS.iter().any(is_niladic_form);
-    is_session_dependent(name) || reads_clock() && (name != "unix_timestamp" || arguments == 0)
 }
 
 /// Returns the maximum length of a string result, in characters.
@@ -198,7 +85,9 @@ fn is_number_or_temporal(value: &TypedExpr) -> bool {
 /// Returns the positions of the arguments from which a string result takes its collation.
 fn collation_sources(signature: &Signature, count: usize) -> Range<usize> {
     match signature.return_type {
-        _ if signature.any_binary => usize::from(signature.arg_types(0) == ArgType::Integer)..count,
+        _ if signature.has(Property::BinaryIfAnyIs) => {
+            usize::from(signature.argument(0).ty == ArgType::Integer)..count
+        }
         ReturnType::SameAsInput => 0..1,
         _ => 0..count,
     }
@@ -227,20 +116,21 @@ fn nest_excess_arguments(call: &FunctionCall) -> FunctionCall {
     FunctionCall { args: std::iter::once(inner).chain(rest.iter().cloned()).collect(), ..call.clone() }
 }
 
-/// Returns whether a built-in function reads an argument as an integer, where no signature says so.
-pub(super) fn is_integer_argument(function: &str, position: usize) -> bool {
-    matches!(
-        (function, position),
-        ("timestampadd" | "benchmark" | "last_insert_id", 0)
-            | ("round" | "truncate" | "week" | "yearweek" | "sha2" | "bin_to_uuid" | "uuid_to_bin", 1)
-            | ("locate", 2)
-            | ("export_set", 0 | 4)
-            | ("regexp_instr", 2..=4)
-            | ("regexp_substr", 2 | 3)
-            | ("regexp_replace", 3 | 4)
-            | ("maketime", 0 | 1)
-            | ("char", _)
-    )
+/// Converts an argument that is read as an integer to a number. The function itself rounds a plain number.
+fn integer_argument(value: TypedExpr) -> TypedExpr {
+    let is_bits = value.is_bytes_literal() || matches!(value.ty, ColumnType::Bit(_));
+    let is_plain_number = type_class(&value.ty).is_number()
+        && !is_bits
+        && !value.has_own_integer()
+        && !value.has_hidden_digits();
+    if is_plain_number || value.is_null_literal() {
+        return value;
+    }
+    let integer = match is_bits.then(|| value.as_number()).filter(|number| number.ty.can_exceed_i64()) {
+        Some(unsigned) => TypedExpr::new(unsigned.sql(), ColumnType::BIGINT_UNSIGNED),
+        None => TypedExpr::new(value.as_bitwise_operand(), ColumnType::BIGINT),
+    };
+    TypedExpr { nullable: value.nullable, constant: value.constant, ..integer }
 }
 
 /// Converts an argument to the type that the function expects. `at` is its index in the call.
@@ -249,20 +139,13 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, call: &FunctionCall, at
     match arg_type {
         ArgType::Text => value.as_string(),
         ArgType::Bytes => value.as_bytes(),
-        ArgType::Integer if is_text && value.as_conditional().is_some() => value.as_bitwise_operand(),
-        ArgType::Integer if value.numeric_value_differs_from_text() => value.as_number().sql(),
-        ArgType::Integer if value.has_own_integer() || value.has_hidden_digits() => {
-            value.as_bitwise_operand()
-        }
-        ArgType::Integer if is_text => {
-            sql!("to_bits({})", value.sql())
-        }
+        // `bind_args` has already made it a number.
         ArgType::Integer if type_class(&value.ty) == TypeClass::Double => value.sql(),
         ArgType::Integer => value.as_string(),
         ArgType::Real if is_text || value.numeric_value_differs_from_text() => {
             value.as_fractional_number().sql()
         }
-        ArgType::Real => value.unrounded().sql(),
+        ArgType::Any | ArgType::Real => value.unrounded().sql(),
         ArgType::Date if matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double) => {
             value.as_date()
         }
@@ -303,76 +186,69 @@ impl Binder<'_> {
         if call.database.is_some() {
             return self.bind_stored_function(call);
         }
-        if call.args.len() > MAX_DIRECT_ARGS && matches!(&*call.name, "coalesce" | "greatest" | "least") {
-            return self.bind_call(&nest_excess_arguments(call));
-        }
-        if let Some(grouping) = AggregateOrWindowKind::by_name(&call.name) {
-            return self.bind_aggregate(call, grouping);
-        }
-        if call.over.is_some() || call.distinct || call.star {
+        let is_scalar = AggregateOrWindowKind::by_name(&call.name).is_none();
+        if is_scalar && (call.over.is_some() || call.distinct || call.star) {
             return Err(SqlError::syntax(&call.name, 1));
         }
-        let special_case_function = special_case_functions().get(&*call.name);
-        let known = special_case_function.map(|special_case_function| special_case_function.arity);
-        let known = known.or_else(|| signatures().get(&*call.name).map(|signature| signature.arg_count));
-        let Some((min_args, max_args)) = known else { return self.bind_stored_function(call) };
-        if call.args.len() < min_args || call.args.len() > max_args {
+        let Some(function) = registry::builtins().get(&*call.name) else {
+            return self.bind_stored_function(call);
+        };
+        let (min_args, max_args) = function.signature.arg_count;
+        // The parser has counted the arguments of an aggregate or window function.
+        if is_scalar && !(min_args..=max_args).contains(&call.args.len()) {
             return Err(argument_count_error(&call.name));
         }
-        if let Some(special_case_function) = special_case_function {
-            return (special_case_function.translate)(self, call);
+        if call.args.len() > MAX_DIRECT_ARGS && function.signature.has(Property::Associative) {
+            return self.bind_call(&nest_excess_arguments(call));
         }
+        (function.bind)(self, call)
+    }
+
+    /// Binds a call for which the signature says everything.
+    fn bind_plain_call(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_args(call)?;
-        let value = self.bind_by_signature(call, args)?;
-        Ok(match self.view_definer().filter(|_| call.name == "current_user") {
-            Some(definer) => value.with_sql(definer),
-            None => value,
-        })
+        self.bind_by_signature(call, args)
     }
 
     /// Inside a view with SQL SECURITY DEFINER, returns the view's definer as a `user@host` literal.
     fn view_definer(&self) -> Option<Sql> {
-        let definer = self.mode.definer.as_ref().filter(|_| self.mode.view_depth > 0)?;
+        let definer = self.mode().definer.as_ref().filter(|_| self.mode().view_depth > 0)?;
         Some(Sql::from(quote_text(&definer.to_string())))
     }
 
+    /// Binds the arguments of a built-in function. Those that its signature declares as integers become numbers.
     fn bind_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        let signature = call.signature();
         let bind = |(position, arg)| {
             let value = self.bind_expr(arg)?;
-            let is_plain_number = type_class(&value.ty).is_number()
-                && !value.has_own_integer()
-                && !value.has_hidden_digits()
-                && !matches!(value.ty, ColumnType::Bit(_));
-            let needs_integer = call.database.is_none() && is_integer_argument(&call.name, position);
-            if !needs_integer || is_plain_number || value.is_null_literal() {
-                return Ok(value);
-            }
-            let integer = TypedExpr::new(value.as_bitwise_operand(), ColumnType::BIGINT);
-            Ok(TypedExpr { nullable: value.nullable, constant: value.constant, ..integer })
+            let is_integer = signature.is_some_and(|it| it.argument(position).ty == ArgType::Integer);
+            Ok(if is_integer { integer_argument(value) } else { value })
         };
         call.args.iter().enumerate().map(bind).collect()
     }
 
     /// Binds a function whose translation depends only on its signature and arguments.
     fn bind_by_signature(&mut self, call: &FunctionCall, mut args: Vec<TypedExpr>) -> SqlResult<TypedExpr> {
-        let Some(signature) = signatures().get(&*call.name) else {
+        let Some(signature) = call.signature() else {
             return Err(SqlError::internal("a built-in function has no signature"));
         };
-        let reads_string = matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText)
-            || matches!(&*call.name, "char_length" | "character_length");
+        let reads_string = matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText);
         for (at, arg) in args.iter_mut().enumerate() {
-            let arg_type = signature.arg_types(at);
-            if arg_type == ArgType::Bytes || reads_string && arg_type == ArgType::Text {
+            let declared = signature.argument(at);
+            if declared.ty == ArgType::Bytes
+                || declared.rule == Some(ParameterRule::Counted)
+                || reads_string && declared.ty == ArgType::Text
+            {
                 *arg = arg.bit_as_bytes();
             }
         }
         let sources = collation_sources(signature, args.len());
-        if signature.binary_follows_first_arg {
+        if signature.has(Property::BinaryIfFirstIs) {
             adopt_charset(&mut args, 0, self.input.collation);
-        } else if signature.any_binary {
+        } else if signature.has(Property::BinaryIfAnyIs) {
             unify_charsets(&mut args[sources]);
         }
-        let form = |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call, at);
+        let form = |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.argument(at).ty, arg, call, at);
         let sql = build_call_sql(format!("my_{}", call.name), args.iter().enumerate().map(form));
         Ok(self.typed_call_result(signature, sql, &args))
     }
@@ -393,6 +269,9 @@ impl Binder<'_> {
         };
         let text = |collation| varchar(length().unwrap_or(u32::MAX / 4), collation);
         let result = match signature.return_type {
+            ReturnType::Any => {
+                TypedExpr::new(sql, args.first().map_or(ColumnType::Null, |arg| arg.ty.clone()))
+            }
             ReturnType::Int | ReturnType::Boolean => TypedExpr::new(sql, ColumnType::BIGINT),
             ReturnType::Unsigned => TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED),
             ReturnType::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
@@ -407,6 +286,7 @@ impl Binder<'_> {
             ReturnType::Blob => TypedExpr::new(sql, ColumnType::Blob(LobKind::Long))
                 .with_coercibility(Coercibility::Coercible),
             ReturnType::Date => TypedExpr::new(sql, ColumnType::Date),
+            ReturnType::DateTime => TypedExpr::new(sql, ColumnType::DateTime(0)),
             ReturnType::JsonDocument => TypedExpr::new(sql, ColumnType::Json),
             ReturnType::Geometry(kind) => TypedExpr::new(sql, ColumnType::Geometry { kind, srid: None }),
             ReturnType::Coordinate | ReturnType::Srid if args.len() > 1 => {
@@ -436,12 +316,12 @@ impl Binder<'_> {
 
     /// Binds GROUPING(), which has one bit for each argument that ROLLUP has set to NULL.
     fn bind_grouping_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
-        let Some(rolled) = self.mode.rollup.take() else {
+        if self.mode().rollup.is_none() {
             return Err(SqlError::misused_aggregate());
-        };
-        let args =
-            call.args.iter().map(|arg| self.bind_groupable_expr(arg)).collect::<SqlResult<Vec<_>>>()?;
-        self.mode.rollup = Some(rolled);
+        }
+        let args = self.with_mode(self.mode().without_rollup(), |binder| {
+            call.args.iter().map(|arg| binder.bind_groupable_expr(arg)).collect::<SqlResult<Vec<_>>>()
+        })?;
         let bit = |(arg, value)| i64::from(self.is_rolled_up(arg, value));
         let bits = call.args.iter().zip(&args).map(bit).fold(0, |bits, bit| bits * 2 + bit);
         Ok(TypedExpr::new(Sql::from(bits), ColumnType::BIGINT).not_null())
@@ -501,7 +381,7 @@ impl Binder<'_> {
         self.volatility.deterministic_calls += usize::from(is_deterministic);
         let sql = match is_deterministic {
             // MySQL reuses the result of a DETERMINISTIC function only in conditions.
-            true if matches!(self.scope().clause, "where clause" | "on clause" | "having clause") => {
+            true if matches!(self.scope().clause, Clause::Where | Clause::On | Clause::Having) => {
                 sql!("call_deterministic_function({})", list)
             }
             true => sql!("call_function({})", list),
@@ -510,20 +390,5 @@ impl Binder<'_> {
         let mut result = TypedExpr::new(sql, ty.clone()).with_coercibility(Coercibility::Coercible);
         (result.length, result.stored_type) = (Some(max_char_length(&ty)), Some(ty));
         Ok(result)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use node_sql_parser::functions::is_reserved_function_name;
-    use node_sql_types::keywords::RESERVED;
-
-    use super::is_builtin;
-
-    #[test]
-    fn parser_knows_every_builtin_function_with_a_reserved_name() {
-        let differs =
-            |word: &&&str| is_reserved_function_name(word) != is_builtin(&word.to_ascii_lowercase());
-        assert_eq!(RESERVED.iter().filter(differs).collect::<Vec<_>>(), Vec::<&&str>::new());
     }
 }

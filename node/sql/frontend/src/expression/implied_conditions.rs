@@ -7,6 +7,7 @@ use node_sql_types::types::ColumnType;
 
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::query::scan_hints::is_literal_or_parameter;
 use crate::sql::{Sql, sql};
 
@@ -43,7 +44,7 @@ impl Binder<'_> {
     pub(super) fn implied_inner_join(&self, condition: &Expr) -> Option<Sql> {
         let ExprKind::Binary(BinaryOp::Equal, column, value) = &condition.kind else { return None };
         let scope = self.scope();
-        if scope.tables.len() < 2 || scope.clause != "where clause" || !is_literal_or_parameter(value) {
+        if scope.tables.len() < 2 || scope.clause != Clause::Where || !is_literal_or_parameter(value) {
             return None;
         }
         let (table, column) =
@@ -59,7 +60,7 @@ impl Binder<'_> {
             |(_, alias, position)| {
                 let source = scope.tables.iter().position(|table| table.sql == *alias)?;
                 // The same text may name another table's columns, or variables.
-                let is_usable = matches!(scope.clause, "where clause" | "on clause" | "order clause")
+                let is_usable = matches!(scope.clause, Clause::Where | Clause::On | Clause::OrderBy)
                     && !value.has_extended_scale()
                     && self.reads_only_tables(expr, source..source + 1);
                 // The column keeps its type when ALTER TABLE changes those that the expression reads.
@@ -72,7 +73,8 @@ impl Binder<'_> {
         )
     }
 
-    /// Returns an indexed generated column that equals each value that `expr` equals.
+    /// Returns an indexed generated column that can be searched in place of `expr`. With `g INT AS (a + 1)`,
+    /// `WHERE a + 1 = 5` implies `g = 5`. A column that could store another value than `expr` has does not qualify.
     fn indexed_generated_column(&mut self, expr: &Expr) -> SqlResult<Option<TypedExpr>> {
         // In an outer join, the column could be NULL although the expression is not.
         let [source] = &self.scope().tables[..] else { return Ok(None) };

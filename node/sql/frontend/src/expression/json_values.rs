@@ -30,8 +30,9 @@ impl TypedExpr {
         self.is_valid_json() && !matches!(self.node, TypedExprKind::SelectedJson { .. })
     }
 
-    /// Converts a JSON value to its text, for an operation that does not compare JSON values. As a number, it still has
-    /// its JSON value. Other values are unchanged.
+    /// Converts a JSON value to its text, for an operation that does not compare JSON values. If the operation needs a
+    /// number, the JSON type still decides: for the JSON value `true`, `FIELD(j, 1)` is 1, although the string `'true'`
+    /// would be 0. Other values are unchanged.
     pub(super) fn json_as_text(&self) -> Self {
         let (ColumnType::Json, Some(collation)) = (&self.ty, self.ty.text_collation()) else {
             return self.clone();

@@ -13,6 +13,7 @@ use super::type_rules::{
     operand_precision_and_scale, type_class,
 };
 use super::typed_expr::TypedExpr;
+use crate::mode::Usage;
 
 /// 2^63, the absolute value of the smallest BIGINT.
 const I64_MIN_MAGNITUDE: u64 = 1 << 63;
@@ -132,12 +133,18 @@ impl Binder<'_> {
         Ok(TypedExpr::new(sql, ty).with_scale_of(&[positive]))
     }
 
-    pub(super) fn bind_binary_op(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> SqlResult<TypedExpr> {
+    pub(super) fn bind_binary_op(
+        &mut self,
+        op: BinaryOp,
+        left: &Expr,
+        right: &Expr,
+        usage: Usage,
+    ) -> SqlResult<TypedExpr> {
         if op.is_comparison() {
-            return self.bind_comparison(op, left, right);
+            return self.bind_comparison(op, left, right, usage);
         }
         if op.is_logical() {
-            return self.bind_logical_op(op, left, right);
+            return self.bind_logical_op(op, left, right, usage);
         }
         let (l, r) = (self.bind_expr(left)?, self.bind_expr(right)?);
         match op {

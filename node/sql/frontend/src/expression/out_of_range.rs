@@ -1,6 +1,7 @@
 //! Finds the expression to quote in a "value is out of range" error. The search runs only after a statement
 //! has failed, so it does not slow down successful statements.
 
+use node_sql_functions::{Property, ReturnType};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, InsertValues, QueryBody, Statement, TableRef};
 use node_sql_parser::parse;
 use node_sql_parser::print::ExprPrinter;
@@ -8,7 +9,7 @@ use node_sql_types::literals::quote_identifier;
 
 use crate::TranslateContext;
 use crate::binder::Binder;
-use crate::expression::functions::is_boolean_expr;
+use crate::expression::functions::{CallSignature, is_boolean_expr};
 use crate::scope::Scope;
 
 /// Prints expressions with each column qualified by its database and table.
@@ -38,11 +39,13 @@ impl ExprPrinter for QualifiedColumnPrinter {
 fn may_overflow(expr: &Expr, floating_point: bool) -> bool {
     use BinaryOp::{Add, IntegerDivide, Multiply, Subtract};
     match &expr.kind {
-        ExprKind::Function(call) if floating_point => matches!(&*call.name, "cot" | "exp" | "pow" | "power"),
+        ExprKind::Function(call) => call.signature().is_some_and(|signature| {
+            signature.has(Property::Overflows)
+                && matches!(signature.return_type, ReturnType::Double) == floating_point
+        }),
         _ if floating_point => false,
         ExprKind::Binary(op, ..) => matches!(op, Add | Subtract | Multiply | IntegerDivide),
         ExprKind::Negate(inner) => !matches!(inner.kind, ExprKind::Int(_)),
-        ExprKind::Function(call) => call.name == "abs",
         _ => false,
     }
 }

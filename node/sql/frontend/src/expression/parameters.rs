@@ -4,19 +4,19 @@
 //! It gets its type from the first typed operand beside it, or else the type that its operator expects.
 
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
-use node_sql_functions::{ArgType, signatures};
-use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FunctionCall};
+use node_sql_functions::ParameterRule;
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::ColumnType;
 
-use super::aggregates::window_count_argument;
 use super::compare::is_date;
-use super::functions::is_integer_argument;
+use super::functions::CallSignature;
 use super::type_rules::{TypeClass, decimal, fsp, type_class, varchar};
 use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use crate::binder::Binder;
+use crate::mode::Usage;
 use crate::query::scan_hints::is_literal_or_parameter;
 use crate::sql::{Sql, sql};
 
@@ -24,13 +24,13 @@ use crate::sql::{Sql, sql};
 pub(crate) struct ParameterInference {
     pub(crate) contexts: Vec<ParameterContext>,
     /// Operands that were bound early to find their types, by their addresses in the syntax tree.
-    bound_operands: Vec<(*const Expr, TypedExpr)>,
+    early_operands: Vec<(*const Expr, TypedExpr)>,
 }
 
 impl ParameterInference {
-    pub(super) fn take_bound_operand(&mut self, expr: &Expr) -> Option<TypedExpr> {
-        let position = self.bound_operands.iter().position(|(operand, _)| std::ptr::eq(*operand, expr))?;
-        Some(self.bound_operands.remove(position).1)
+    pub(super) fn take_early_operand(&mut self, expr: &Expr) -> Option<TypedExpr> {
+        let position = self.early_operands.iter().position(|(operand, _)| std::ptr::eq(*operand, expr))?;
+        Some(self.early_operands.remove(position).1)
     }
 
     /// Sets the context of a parameter, unless an enclosing expression has done so.
@@ -74,21 +74,19 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
         ExprKind::Case { whens, otherwise, .. } => {
             (whens.iter().map(|(_, then)| then).chain(otherwise.as_deref()).collect(), ParameterType::Text)
         }
-        ExprKind::Function(call) if call.database.is_none() => match &*call.name {
-            "abs" | "ceil" | "ceiling" | "floor" | "mod" => {
-                (call.args.iter().collect(), ParameterType::Double)
-            }
-            // Only the first two arguments can supply a type, so `LEAST(?, ?, n)` compares strings.
-            "greatest" | "least" => {
-                let later = call.args.iter().skip(2).filter(|arg| {
+        ExprKind::Function(call) => {
+            let signature = call.signature()?;
+            let is_source = |(position, arg): &(usize, &Expr)| match signature.argument(*position).rule {
+                Some(ParameterRule::Result) => true,
+                Some(ParameterRule::Follower) => {
                     innermost_type_sources(arg).all(|source| matches!(source.kind, ExprKind::Param(_)))
-                });
-                (call.args.iter().take(2).chain(later).collect(), ParameterType::Text)
-            }
-            "coalesce" | "ifnull" | "nullif" => (call.args.iter().collect(), ParameterType::Text),
-            "if" => (call.args.iter().skip(1).collect(), ParameterType::Text),
-            _ => return None,
-        },
+                }
+                _ => false,
+            };
+            let mut sources = call.args.iter().enumerate().filter(is_source).peekable();
+            let default = signature.argument(sources.peek()?.0).parameter_type();
+            (sources.map(|(_, arg)| arg).collect(), default.unwrap_or(ParameterType::Text))
+        }
         _ => return None,
     })
 }
@@ -120,54 +118,16 @@ fn peer_operands(expr: &Expr) -> (Vec<&Expr>, ParameterType) {
             whens.iter().map(|(when, _)| when).filter(is_compared).chain(operand.as_deref()).collect()
         }
         ExprKind::In(value, items, _) => std::iter::once(&**value).chain(items).collect(),
-        ExprKind::Function(call) if call.database.is_none() => match &*call.name {
-            "field" | "timediff" => call.args.iter().collect(),
-            "lag" | "lead" => call.args.iter().step_by(2).collect(),
-            _ => Vec::new(),
-        },
+        ExprKind::Function(call) => {
+            let rule = |position| call.signature()?.argument(position).rule;
+            let args = call.args.iter().enumerate();
+            args.filter(|(position, _)| rule(*position) == Some(ParameterRule::Peer))
+                .map(|(_, arg)| arg)
+                .collect()
+        }
         _ => Vec::new(),
     };
     (compared, ParameterType::Text)
-}
-
-/// Returns the type that a built-in function expects for an argument.
-fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> {
-    Some(match (&*call.name, position) {
-        ("round" | "truncate" | "format" | "sec_to_time" | "from_unixtime", 0) | ("maketime", 2) => {
-            ParameterType::Decimal
-        }
-        ("std" | "stddev" | "stddev_pop" | "stddev_samp" | "var_pop" | "var_samp" | "variance", _) => {
-            ParameterType::Decimal
-        }
-        ("interval" | "bin" | "oct" | "conv", _) => ParameterType::Int,
-        (name, _) if is_integer_argument(name, position) => ParameterType::Int,
-        ("bit_count" | "bit_and" | "bit_or" | "bit_xor", _) => ParameterType::Bytes,
-        ("date", _) => ParameterType::Date,
-        ("concat" | "concat_ws" | "min" | "max", _) => ParameterType::Text,
-        ("sum" | "avg" | "sign" | "point", _) => ParameterType::Double,
-        ("timestampdiff" | "unix_timestamp" | "extract" | "time", _) | ("convert_tz" | "timestamp", 0) => {
-            ParameterType::DateTime
-        }
-        ("addtime" | "subtime" | "time_to_sec", _) | ("timestamp", 1) => ParameterType::Time,
-        (name, _) => match signatures().get(name)?.arg_types(position) {
-            ArgType::Integer => ParameterType::Int,
-            ArgType::Real => ParameterType::Double,
-            ArgType::Date | ArgType::Time => ParameterType::DateTime,
-            ArgType::Text | ArgType::Bytes => ParameterType::Text,
-            ArgType::Document | ArgType::JsonValue => return None,
-        },
-    })
-}
-
-/// Returns the context of a parameter that is a whole argument, if the function notices that its value is binary.
-fn string_argument_context(call: &FunctionCall, position: usize) -> Option<ParameterContext> {
-    match (&*call.name, position) {
-        ("char_length" | "character_length" | "ord" | "reverse", 0)
-        | ("left" | "right" | "mid" | "substr" | "substring", 0) => Some(ParameterContext::CountedText),
-        ("json_arrayagg", 0) | ("json_objectagg", 1) => Some(ParameterContext::TextOrBytes),
-        (name, _) => (signatures().get(name)?.arg_types(position) == ArgType::JsonValue)
-            .then_some(ParameterContext::TextOrBytes),
-    }
 }
 
 impl Binder<'_> {
@@ -190,8 +150,8 @@ impl Binder<'_> {
         matches!(self.parameter_binding(number), ParameterBinding::AsPrepared | ParameterBinding::OwnType(_))
     }
 
-    /// Returns whether an expression is computed from parameters alone. MIN and MAX take such an argument for a
-    /// DOUBLE before its parameters get their types.
+    /// Returns whether an expression is computed from parameters alone. MIN and MAX take such an argument for a DOUBLE:
+    /// with the value `'abc'`, `MAX(COALESCE(?))` is 0, whereas `MAX(?)` is `'abc'`.
     pub(super) fn is_computed_from_parameters(&self, expr: &Expr) -> bool {
         type_sources(expr).is_some()
             && innermost_type_sources(expr)
@@ -241,18 +201,18 @@ impl Binder<'_> {
     }
 
     /// Binds an expression after deriving the types of its untyped operands.
-    pub(super) fn bind_with_parameter_types(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
+    pub(super) fn bind_with_parameter_types(&mut self, expr: &Expr, usage: Usage) -> SqlResult<TypedExpr> {
         if self.parameters.contexts.is_empty() {
-            return self.bind_expr_kind(expr);
+            return self.bind_expr_kind(expr, usage);
         }
-        let outer = std::mem::take(&mut self.parameters.bound_operands);
-        let value = self.derive_operand_types(expr).and_then(|()| self.bind_expr_kind(expr));
-        self.parameters.bound_operands = outer;
+        let outer = std::mem::take(&mut self.parameters.early_operands);
+        let value = self.derive_operand_types(expr).and_then(|()| self.bind_expr_kind(expr, usage));
+        self.parameters.early_operands = outer;
         // If the branches have a string as their common type, a bound date gets no time of day.
         if value.as_ref().is_ok_and(|value| type_class(&value.ty) == TypeClass::Text)
             && let Some((branches, _)) = type_sources(expr)
         {
-            self.keep_bound_types(branches, &[ParameterType::DateTime]);
+            self.keep_sent_types(branches, &[ParameterType::DateTime]);
         }
         value
     }
@@ -262,14 +222,7 @@ impl Binder<'_> {
         self.share_type(&peers, default)?;
 
         if let Some((operands, default)) = type_sources(expr) {
-            self.share_type(&operands, default)?;
-            // NULLIF returns a date or time as a string, in the form in which it was bound.
-            if let ExprKind::Function(call) = &expr.kind
-                && call.name == "nullif"
-            {
-                self.keep_bound_types(call.args.first(), &[ParameterType::DateTime, ParameterType::Time]);
-            }
-            return Ok(());
+            return self.share_type(&operands, default);
         }
         match &expr.kind {
             ExprKind::Binary(BinaryOp::ShiftLeft | BinaryOp::ShiftRight, left, right) => {
@@ -277,7 +230,7 @@ impl Binder<'_> {
                 self.expect_type(right, ParameterType::Int);
             }
             ExprKind::Binary(BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor, ..) => {
-                self.keep_bound_types(peers, &[ParameterType::Double])
+                self.keep_sent_types(peers, &[ParameterType::Double])
             }
             ExprKind::Assign(_, value) => self.expect_context(value, ParameterContext::TextOrBytes),
             ExprKind::BitNot(inner) => self.expect_type(inner, ParameterType::Bytes),
@@ -304,17 +257,16 @@ impl Binder<'_> {
                     );
                 }
             }
-            ExprKind::Function(call) if call.database.is_none() => {
-                if let Some((position, least)) = window_count_argument(call)
-                    && let Some(count) = call.args.get(position)
-                {
-                    self.expect_context(count, ParameterContext::CountFrom(least));
-                }
+            ExprKind::Function(call) => {
+                let Some(signature) = call.signature() else { return Ok(()) };
                 for (position, argument) in call.args.iter().enumerate() {
-                    if let Some(context) = string_argument_context(call, position) {
+                    let declared = signature.argument(position);
+                    if let Some(context) = declared.parameter_context() {
                         self.expect_context(argument, context);
                     }
-                    argument_type(call, position).into_iter().for_each(|ty| self.expect_type(argument, ty));
+                    if let Some(ty) = declared.parameter_type() {
+                        self.expect_type(argument, ty);
+                    }
                 }
             }
             _ => {}
@@ -323,7 +275,7 @@ impl Binder<'_> {
     }
 
     /// Keeps the dates that are bound in an expression from getting a time of day, because it is read as a number.
-    pub(super) fn keep_bound_dates(&mut self, expr: &Expr) {
+    pub(super) fn keep_sent_dates(&mut self, expr: &Expr) {
         if !self.parameters.contexts.is_empty() {
             for source in innermost_type_sources(expr) {
                 if let ExprKind::Param(number) = source.kind
@@ -336,8 +288,9 @@ impl Binder<'_> {
         }
     }
 
-    /// Lets the parameters among `operands` keep the types of their values, instead of widening them to one of `types`.
-    fn keep_bound_types<'e>(
+    /// Lets the parameters among `operands` keep the types with which the client sends them, instead of widening them
+    /// to one of `types`. A DATE that is sent for `NULLIF(?, datetime_column)` gets no time of day.
+    pub(super) fn keep_sent_types<'e>(
         &mut self,
         operands: impl IntoIterator<Item = &'e Expr>,
         types: &[ParameterType],
@@ -370,7 +323,7 @@ impl Binder<'_> {
             return Ok(());
         }
         let mut ty = typed.first().map_or(Ok(default), |first| self.bind_type_source(first))?;
-        // These two types truncate a string, although an operand with a fraction needs all of its digits.
+        // BIT and YEAR would drop a fraction that a later operand allows, as in `COALESCE(?, year_column, 1.5)`.
         for other in typed.iter().skip(1) {
             if matches!(ty, ParameterType::Bit | ParameterType::Year)
                 && let wider @ (ParameterType::Decimal | ParameterType::Double) =
@@ -389,7 +342,7 @@ impl Binder<'_> {
         let value = self.bind_expr(source)?;
         self.operands.truncate(operand_count);
         let ty = parameter_type(&value.ty);
-        self.parameters.bound_operands.push((std::ptr::from_ref(source), value));
+        self.parameters.early_operands.push((std::ptr::from_ref(source), value));
         Ok(ty)
     }
 
@@ -416,8 +369,8 @@ impl Binder<'_> {
             (ParameterBinding::NotANumber, _) => nan_substitute(),
             (ParameterBinding::TimeWithoutDate, _) => {
                 let bound = self.typed_parameter(number, ParameterType::Time);
-                let (date, time) = (bound.as_datetime(), bound.sql());
-                let node = TypedExprKind::TemporalString { text: date.clone(), date, time, folded: None };
+                let node =
+                    TypedExprKind::TimeWithoutDate { datetime: bound.as_datetime(), time: bound.sql() };
                 TypedExpr::from_node(node, ColumnType::DateTime(6))
             }
             (ParameterBinding::Retyped(ParameterType::Bytes), _) => {
@@ -526,7 +479,7 @@ impl TypedExpr {
 
     /// Returns whether this is a TIME that is bound where a date is expected.
     pub(super) fn is_time_without_date(&self) -> bool {
-        matches!(self.node, TypedExprKind::TemporalString { .. }) && is_date(self)
+        matches!(self.node, TypedExprKind::TimeWithoutDate { .. })
     }
 
     /// If this is a string that is bound where a date is expected, but is not exactly one, returns its SQL.

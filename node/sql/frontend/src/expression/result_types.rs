@@ -4,13 +4,13 @@
 //! MySQL chooses this type from the value's maximum length and nullability, both of which are derived from
 //! the expression's operands and function.
 
-use node_sql_functions::{MaxResultLength, Nullability, OperandInfo};
+use node_sql_functions::{MaxResultLength, Nullability, OperandInfo, Property, ResultMetadata};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FunctionCall, QueryBody};
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::{ColumnType, IntKind, LobKind};
 
-use super::functions::{max_result_chars, result_properties};
+use super::functions::{CallSignature, max_result_chars};
 use super::type_rules::{TypeClass, precision_and_scale, type_class};
 use super::typed_expr::{TypedExpr, TypedExprKind};
 
@@ -131,12 +131,13 @@ fn builds_new_string(expr: &Expr, value: &TypedExpr) -> bool {
     is_text
         && match &expr.kind {
             ExprKind::Cast(..) | ExprKind::Using(..) | ExprKind::Collate(..) => true,
-            ExprKind::Function(call) => !matches!(
-                call.name.as_str(),
-                "if" | "ifnull" | "coalesce" | "greatest" | "least" | "any_value" | "version"
-            ),
+            ExprKind::Function(call) => !call.has(Property::NeverTooLong),
             _ => false,
         }
+}
+
+fn declared_metadata(call: &FunctionCall) -> ResultMetadata {
+    call.signature().map_or(ResultMetadata::UNKNOWN, |signature| signature.metadata)
 }
 
 fn is_temporal_cast(expr: &Expr) -> bool {
@@ -160,9 +161,7 @@ fn nullability(expr: &Expr) -> Nullability {
             }
             _ => Nullability::IfAnyArgNullable,
         },
-        ExprKind::Function(call) if call.over.is_none() && call.database.is_none() => {
-            result_properties(&call.name).nullable
-        }
+        ExprKind::Function(call) if call.over.is_none() => declared_metadata(call).nullable,
         _ => Nullability::Always,
     }
 }
@@ -204,11 +203,8 @@ fn length(expr: &Expr, value: &TypedExpr, operands: &[OperandInfo]) -> Option<u3
 fn max_call_length(call: &FunctionCall, value: &TypedExpr, operands: &[OperandInfo]) -> Option<u32> {
     let is_integer = type_class(&value.ty) == TypeClass::Int;
     let windowed = call.over.is_some();
-    match result_properties(&call.name).length {
+    match declared_metadata(call).length {
         _ if is_integer && windowed => Some(BIGINT_DISPLAY_CHARS),
-        _ if is_integer && matches!(&*call.name, "min" | "max" | "any_value") => {
-            operands.iter().map(|operand| operand.characters).max()
-        }
         MaxResultLength::Explicit => value.length,
         MaxResultLength::Digits(digits) if is_integer => Some(digits),
         MaxResultLength::IntegerFn(length) if is_integer => length(operands),
@@ -225,15 +221,14 @@ fn materialized_type(call: Option<&FunctionCall>, value: &TypedExpr) -> Option<C
     let length = value.max_chars();
     Some(match &value.ty {
         ColumnType::Int { unsigned, .. } => {
-            let name = call.map_or("", |call| call.name.as_str());
-            // These functions return their argument's values, so they keep its integer type.
-            if matches!(name, "min" | "max" | "any_value" | "ifnull")
+            let has = |property| call.is_some_and(|call| call.has(property));
+            if has(Property::KeepsSmallIntegers)
                 && !matches!(value.ty, ColumnType::Int { kind: IntKind::Big, .. })
             {
                 return None;
             }
             let limit = if value.is_literal() { INT_DISPLAY_CHARS - 2 } else { INT_DISPLAY_CHARS };
-            let big = length > limit || matches!(name, "min" | "max" | "ifnull");
+            let big = length > limit || has(Property::KeepsBigint);
             let kind = if big { IntKind::Big } else { IntKind::Int };
             ColumnType::Int { kind, unsigned: *unsigned, width: None }
         }

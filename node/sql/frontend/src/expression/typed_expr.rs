@@ -57,6 +57,8 @@ pub(crate) enum TypedExprKind {
     WidenedDate { value: Sql, original: Sql },
     /// A TIMESTAMP from the row of a trigger or an upsert. It has a UTC offset if its local time is ambiguous.
     RowTimestamp(Sql),
+    /// A TIME that a client has sent where a date is expected. `datetime` has the zero date.
+    TimeWithoutDate { datetime: Sql, time: Sql },
     /// A time whose string form includes a date.
     TimeWithString { time: Sql, text: Sql },
     /// The string that a date or time function returns for a string argument. `date` and `time` are the SQL
@@ -86,7 +88,11 @@ impl TypedExpr {
     pub(crate) fn from_node(node: TypedExprKind, ty: ColumnType) -> Self {
         let coercibility = match ty.collation() {
             Some(_) => Coercibility::Coercible,
-            None if ty == ColumnType::Json || type_class(&ty) == TypeClass::Blob => Coercibility::Implicit,
+            None if matches!(ty, ColumnType::Json | ColumnType::Bit(_))
+                || type_class(&ty) == TypeClass::Blob =>
+            {
+                Coercibility::Implicit
+            }
             None => Coercibility::Numeric,
         };
         Self {

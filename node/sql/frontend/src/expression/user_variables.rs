@@ -8,8 +8,9 @@
 use node_sql_parser::ast::{Expr, ExprKind, JoinCondition, JoinKind, QueryBody, Select, TableRef};
 use node_sql_types::error::SqlResult;
 
-use super::volatility::Volatility;
+use super::volatility::VolatileCalls;
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::sql::{Sql, sql};
 
 /// The binder's state for the user variables that the statement assigns.
@@ -75,7 +76,7 @@ impl Binder<'_> {
         }
         self.assignments.uses += 1;
         match self.scope().clause {
-            "where clause" => {
+            Clause::Where => {
                 self.row_dependency_arguments(self.scopes.len().saturating_sub(1)..self.scopes.len())
             }
             _ => Sql::default(),
@@ -142,7 +143,7 @@ impl Binder<'_> {
 
     /// Returns an always-true condition on the outer tables if a subquery is volatile or uses a variable that the
     /// statement assigns. The condition makes the subquery correlated, so that SQLite evaluates it for each row.
-    pub(crate) fn correlation_condition(&self, select: &Select, earlier: Volatility) -> Option<Sql> {
+    pub(crate) fn correlation_condition(&self, select: &Select, earlier: VolatileCalls) -> Option<Sql> {
         let from = self.assignments.outer_scopes_from?;
         let uses = || {
             !self.assignments.names.is_empty() && select.exprs().any(|expr| self.assignments.is_used_by(expr))

@@ -7,17 +7,19 @@
 
 use std::collections::BTreeSet;
 
+use node_sql_functions::Volatility;
 use node_sql_parser::ast::QueryBody;
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_parser::functions::AggregateOrWindowKind;
 
-use super::functions::is_builtin;
+use super::functions::CallSignature;
 use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::sql::{Sql, sql};
 
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Volatility {
+pub(crate) struct VolatileCalls {
     /// The number of volatile calls and assignments bound so far.
     pub(crate) calls: usize,
     /// The number of calls of volatile built-in functions, for which MySQL repeats even an uncorrelated subquery.
@@ -28,7 +30,7 @@ pub(crate) struct Volatility {
     slots: usize,
 }
 
-impl Volatility {
+impl VolatileCalls {
     pub(super) fn nondeterministic_calls(&self) -> usize {
         self.calls.saturating_sub(self.deterministic_calls)
     }
@@ -39,16 +41,8 @@ impl Volatility {
     }
 }
 
-fn is_stored_function(call: &FunctionCall) -> bool {
-    call.database.is_some() || !is_builtin(&call.name)
-}
-
 fn is_volatile_builtin(call: &FunctionCall) -> bool {
-    call.database.is_none()
-        && matches!(
-            &*call.name,
-            "rand" | "uuid" | "uuid_short" | "random_bytes" | "sleep" | "get_lock" | "release_lock"
-        )
+    call.volatility() == Some(Volatility::Volatile)
 }
 
 /// Returns whether an expression calls `LAST_INSERT_ID(expr)`.
@@ -59,7 +53,7 @@ pub(crate) fn sets_last_insert_id(expr: &Expr) -> bool {
 /// Returns whether an expression calls a stored function, other than in a subquery that reads tables.
 pub(crate) fn calls_stored_function(expr: &Expr) -> bool {
     expr.contains(|part| match (&part.kind, part.subquery().map(|query| &query.body)) {
-        (ExprKind::Function(call), _) => is_stored_function(call),
+        (ExprKind::Function(call), _) => !call.is_builtin(),
         (_, Some(QueryBody::Select(select))) => {
             select.from.is_none() && select.exprs().any(calls_stored_function)
         }
@@ -96,7 +90,7 @@ impl Binder<'_> {
             self.volatility.builtin_calls += 1;
             value = value.wrap(|sql| self.call_for_each_row(sql));
         }
-        let is_source = call.is_some_and(|call| is_volatile_builtin(call) || is_stored_function(call))
+        let is_source = call.is_some_and(|call| is_volatile_builtin(call) || !call.is_builtin())
             || matches!(expr.kind, ExprKind::Assign(..));
         self.volatility.calls += usize::from(is_source);
         if self.volatility.calls == earlier_calls {
@@ -124,7 +118,7 @@ impl Binder<'_> {
     /// Makes SQLite evaluate a call in a condition for each joined row, instead of once for an index lookup.
     pub(super) fn call_for_each_row(&self, call: Sql) -> Sql {
         match self.scope().clause {
-            "where clause" => sql!("last_of(1{},{})", self.current_row_arguments(), call),
+            Clause::Where => sql!("last_of(1{},{})", self.current_row_arguments(), call),
             _ => call,
         }
     }

@@ -7,6 +7,7 @@ use node_sql_types::types::ColumnType;
 
 use super::type_rules::{TypeClass, precision_and_scale, type_class};
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::scope::SelectAliasPriority;
 use crate::sql::{Sql, sql};
 
@@ -93,10 +94,10 @@ impl Binder<'_> {
         let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, SelectAliasPriority::No);
         let mut parts = Vec::new();
         if !window.partition_by.is_empty() {
-            self.scope_mut().window_clause = Some("window partition by");
+            self.scope_mut().window_clause = Some(Clause::WindowPartition);
             parts.push(sql!("PARTITION BY {}", self.bind_order_terms(&window.partition_by)?));
         }
-        self.scope_mut().window_clause = Some("window order by");
+        self.scope_mut().window_clause = Some(Clause::WindowOrder);
         match &window.frame {
             Some(frame) if !frame.by_rows && frame.has_offset() => {
                 parts.push(self.bind_range_frame(&window.order_by, frame, &window_name)?);

@@ -151,8 +151,7 @@ impl Binder<'_> {
             }
         }
         keys.into_iter().try_for_each(|key| {
-            let parent = TableName { database: key.parent_database.clone(), table: key.parent_table.clone() };
-            self.current_principal()?.require_on_table(Privileges::REFERENCES, &parent)
+            self.current_principal()?.require_on_table(Privileges::REFERENCES, &TableName::of_parent(key))
         })
     }
 

@@ -18,7 +18,8 @@ use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use node_tables::definition::{IndexDef, TableDef};
 
 use super::select::{BoundQuery, SelectOptions};
-use crate::binder::{Binder, TargetTable};
+use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::ddl::columns::apply_column_names;
 use crate::ddl::views::invalid_view_error;
 use crate::expression::aggregates::has_aggregate;
@@ -26,6 +27,7 @@ use crate::expression::functions::json::document_argument;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::windows::find_window_function;
+use crate::mode::{BindMode, TargetTable};
 use crate::privileges::{AccessedObjects, TableUsage};
 use crate::scope::{BaseTable, ColumnOrigin, Scope, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
@@ -110,7 +112,7 @@ impl Binder<'_> {
     /// Binds a LATERAL derived table, which depends on a row of the preceding tables. SQLite allows this only
     /// for table-valued functions, so the rows are passed through a JSON array.
     fn bind_lateral(&mut self, query: &Query, alias: &str, columns: &[String]) -> SqlResult<Sql> {
-        self.enter_clause("from clause", SelectAliasPriority::No);
+        self.enter_clause(Clause::From, SelectAliasPriority::No);
         let selected = self.bind_derived_query(query, SelectOptions::default())?;
         let metas = apply_column_names(selected.columns, columns)?;
         let (rows, name) = (self.new_alias("t"), self.new_alias("t"));
@@ -138,7 +140,7 @@ impl Binder<'_> {
 
     /// Binds JSON_TABLE, whose document may reference the preceding tables.
     fn bind_json_table(&mut self, document: &Expr, rows: &JsonTableSpec, alias: &str) -> SqlResult<Sql> {
-        self.enter_clause("a table function argument", SelectAliasPriority::No);
+        self.enter_clause(Clause::TableFunction, SelectAliasPriority::No);
         let first = self.scope().tables.len() <= self.scope().hidden_prefix.0;
         let unknown = |error: SqlError| match &document.kind {
             ExprKind::Column { qualifier, .. } if first && error.code == 1054 && !qualifier.is_empty() => {
@@ -213,7 +215,7 @@ impl Binder<'_> {
         let usage = match locking {
             _ if changed => TableUsage::Change,
             // As in MySQL, locking the rows of a view needs only the SELECT privilege on its base tables.
-            Some(locking) if !locking.share && self.mode.view_depth == 0 => TableUsage::Lock,
+            Some(locking) if !locking.share && self.mode().view_depth == 0 => TableUsage::Lock,
             _ => TableUsage::Read,
         };
         let access = match locking {
@@ -226,7 +228,7 @@ impl Binder<'_> {
                 LockWaitPolicy::SkipLocked if locking.share => TableAccess::ShareSkipLocked,
                 LockWaitPolicy::SkipLocked => TableAccess::SkipLocked,
             },
-            None => self.mode.access,
+            None => self.mode().access,
         };
         self.check_table_lock(name, visible_name, id, access.is_exclusive())?;
         let table = self.resolve_visible_table(command, name)?;
@@ -283,9 +285,12 @@ impl Binder<'_> {
                     || changed.view.is_some()
                     || changed.alias.eq_ignore_ascii_case(visible_name))
         };
-        let Some(changed) = self.mode.target_tables.iter().find(is_changed) else { return Ok(()) };
+        let Some(changed) = self.mode().target_tables.as_deref().unwrap_or_default().iter().find(is_changed)
+        else {
+            return Ok(());
+        };
         let TargetTable { alias, view, statement, .. } = changed;
-        let by = match (view, &self.mode.outermost_view) {
+        let by = match (view, &self.mode().outermost_view) {
             (Some(one), Some((_, other))) if one.id == other.id => None,
             (_, Some((read, _))) => Some(read),
             (Some(_), None) => Some(alias),
@@ -338,7 +343,7 @@ impl Binder<'_> {
         // next one twice.
         self.ctx.session.kill.check()?;
         // Limit the nesting depth, because replacing a view can create a cycle of views.
-        if self.mode.view_depth == MAX_VIEW_DEPTH {
+        if self.mode().view_depth == MAX_VIEW_DEPTH {
             return Err(SqlError::too_high_level_of_nesting());
         }
         let statement = parse_view(view)?;
@@ -350,7 +355,6 @@ impl Binder<'_> {
         }
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
         let text = std::mem::replace(&mut self.input.text, Cow::Owned(view.query.clone()));
-        let database = self.mode.database.replace(view.database.clone());
         let collation = self.input.collation;
         self.input.collation = Collation::by_name(&view.creation_context.connection)
             .filter(|_| table.id != 0)
@@ -362,15 +366,11 @@ impl Binder<'_> {
             _ => None,
         };
         let accesses = std::mem::replace(&mut self.output.accesses, AccessedObjects::for_view(list));
-        let (rollup, duplicate) = (self.mode.rollup.take(), self.mode.duplicate.take());
+        let row_scope = self.row_scope.take();
         let locals = std::mem::take(&mut self.input.locals);
-        let definer = match view.invoker {
-            true => self.mode.definer.clone(),
-            false => self.mode.definer.replace(AccountName::from_definer(&view.definer)),
-        };
         // A LOCAL CHECK OPTION ignores the conditions of underlying views that have no CHECK OPTION.
         let options = SelectOptions {
-            unfiltered: self.mode.local_check && self.mode.view_depth > 0 && view.check.is_none(),
+            unfiltered: self.mode().local_check && self.mode().view_depth > 0 && view.check.is_none(),
             materialized: !merged,
             expose_bases: changed
                 && !view.temptable
@@ -378,22 +378,30 @@ impl Binder<'_> {
                 && !where_subquery_reads_own_table(&query.body),
             ..SelectOptions::default()
         };
-        self.mode.view_depth += 1;
-        let outermost = self.mode.outermost_view.is_none();
-        self.mode.outermost_view.get_or_insert_with(|| (visible_name.to_owned(), table.clone()));
-        let selected = match merged {
-            true => self.bind_merged_query(&query, options),
-            false => self.bind_derived_query(&query, options),
-        };
-        if outermost {
-            self.mode.outermost_view = None;
-        }
-        self.mode.view_depth -= 1;
-        (self.mode.rollup, self.mode.duplicate) = (rollup, duplicate);
-        (self.scopes, self.ctes, self.input.text, self.mode.database) = (scopes, named, text, database);
-        (self.input.locals, self.mode.definer, self.input.collation) = (locals, definer, collation);
+        let selected =
+            self.with_mode(self.mode_inside_view(table, view, visible_name), |binder| match merged {
+                true => binder.bind_merged_query(&query, options),
+                false => binder.bind_derived_query(&query, options),
+            });
+        (self.scopes, self.row_scope, self.ctes) = (scopes, row_scope, named);
+        (self.input.text, self.input.locals, self.input.collation) = (text, locals, collation);
         let accesses = std::mem::replace(&mut self.output.accesses, accesses);
         Ok((selected?, accesses))
+    }
+
+    fn mode_inside_view(&self, table: &Arc<TableDef>, view: &View, visible_name: &str) -> BindMode {
+        let outer = self.mode().without_rollup();
+        BindMode {
+            database: Some(view.database.clone()),
+            definer: if view.invoker {
+                outer.definer
+            } else {
+                Some(AccountName::from_definer(&view.definer))
+            },
+            view_depth: outer.view_depth + 1,
+            outermost_view: outer.outermost_view.or_else(|| Some((visible_name.to_owned(), table.clone()))),
+            ..outer
+        }
     }
 
     /// Binds a view in FROM as a derived table.
@@ -483,7 +491,7 @@ impl Binder<'_> {
             table.is_optional = true;
             table.columns.iter_mut().for_each(|c| c.nullable = true);
         }
-        self.scope_mut().clause = "on clause";
+        self.scope_mut().clause = Clause::On;
         let names = match condition {
             JoinCondition::Using(names) => names.clone(),
             JoinCondition::Natural => self.natural_join_columns(begin.1, middle.1),
@@ -492,10 +500,8 @@ impl Binder<'_> {
         let on = match (condition, kind) {
             (JoinCondition::On(expr), _) => {
                 self.scope_mut().hidden_prefix = begin;
-                let changed = self.mode.target_tables.clone();
-                self.record_target_tables();
-                let condition = self.bind_filter(expr)?;
-                self.mode.target_tables = changed;
+                let condition =
+                    self.with_mode(self.mode_with_target_tables(), |binder| binder.bind_filter(expr))?;
                 self.scope_mut().hidden_prefix = outside;
                 sql!(" ON {}", condition)
             }
@@ -565,7 +571,7 @@ impl Binder<'_> {
         let mut tests = Vec::new();
         let mut hidden = Vec::new();
         for name in names {
-            let missing = || SqlError::unknown_column(name, "from clause");
+            let missing = || SqlError::unknown_column(name, Clause::From);
             let scope = self.scope();
             let l = scope.find_unqualified_column(begin..middle, name)?.ok_or_else(missing)?;
             let r = scope

@@ -16,6 +16,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use super::select::{BoundSelectItem, ColumnDependencies};
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::expression::aggregates::{has_aggregate, has_aggregate_or_window};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::scope::{ColumnRef, Scope, ScopeTable, SelectAliasPriority, UnaggregatedColumnUse};
@@ -116,7 +117,7 @@ impl Binder<'_> {
         }
         let alias = |item: &SelectListItem| item.alias().zip(item.expr().cloned());
         self.scope_mut().aliases = select.items.iter().filter_map(alias).collect();
-        self.enter_clause("group statement", SelectAliasPriority::AfterColumns);
+        self.enter_clause(Clause::GroupBy, SelectAliasPriority::AfterColumns);
         for term in terms {
             let value = self.bind_expr(term)?;
             // Two subqueries are never considered the same expression.
@@ -326,7 +327,7 @@ impl Binder<'_> {
             .column_uses
             .iter()
             .filter(|having_use| {
-                having_use.clause == "having clause" && !having_use.in_subquery && !having_use.is_any_value
+                having_use.clause == Clause::Having && !having_use.in_subquery && !having_use.is_any_value
             })
             .peekable();
         if having_use.peek().is_none() {
@@ -337,7 +338,7 @@ impl Binder<'_> {
             |column| groups.contains(&column) || items.iter().any(|item| item.column_ref == Some(column));
         match having_use.find(|having_use| !is_visible(having_use.column)) {
             Some(UnaggregatedColumnUse { column, .. }) => {
-                Err(SqlError::unknown_column(scope.column_name(*column), "having clause"))
+                Err(SqlError::unknown_column(scope.column_name(*column), Clause::Having))
             }
             None => Ok(()),
         }
@@ -357,7 +358,7 @@ impl Binder<'_> {
         }
         // ROLLUP sets grouping columns to NULL, so nothing is functionally dependent on them.
         let dependencies = if select.rollup { Vec::new() } else { self.functional_dependencies(select) };
-        let missing = |determined: HashSet<ColumnRef>, clauses: &[&str]| {
+        let missing = |determined: HashSet<ColumnRef>, clauses: &[Clause]| {
             scope.column_uses.iter().find(|column_use| {
                 clauses.contains(&column_use.clause)
                     && !column_use.is_any_value
@@ -366,7 +367,7 @@ impl Binder<'_> {
         };
         if select.distinct {
             let shown = items.iter().filter_map(|item| item.column_ref).collect();
-            if let Some(column_use) = missing(shown, &["order clause"]) {
+            if let Some(column_use) = missing(shown, &[Clause::OrderBy]) {
                 let (number, name) =
                     (column_use.item_number, qualified_column_name(scope, column_use.column));
                 return Err(SqlError::field_in_order_not_select(number, &name));
@@ -376,15 +377,15 @@ impl Binder<'_> {
             return Ok(());
         }
         // An aggregate query without GROUP BY returns only one row, so its ORDER BY is not checked.
-        let clauses = ["field list", "having clause", "order clause"];
+        let clauses = [Clause::SelectList, Clause::Having, Clause::OrderBy];
         let determined = dependency_closure(self.group_columns(select, items), &dependencies);
         let Some(column_use) = missing(determined, &clauses[..if grouped { 3 } else { 2 }]) else {
             return Ok(());
         };
         let name = qualified_column_name(scope, column_use.column);
         let (number, clause) = match column_use.clause {
-            "field list" => (column_use.item_number, "SELECT list"),
-            "having clause" => (1, "HAVING clause"),
+            Clause::SelectList => (column_use.item_number, "SELECT list"),
+            Clause::Having => (1, "HAVING clause"),
             _ => (column_use.item_number, "ORDER BY clause"),
         };
         Err(if grouped {
@@ -407,7 +408,8 @@ impl Binder<'_> {
             items.iter().map(|item| item.expr.as_ref().is_some_and(has_aggregate)).collect();
         let shown = |determined: HashSet<ColumnRef>| -> Vec<usize> {
             let mut hidden = opaque.clone();
-            for column_use in scope.column_uses.iter().filter(|column_use| column_use.clause == "field list")
+            for column_use in
+                scope.column_uses.iter().filter(|column_use| column_use.clause == Clause::SelectList)
             {
                 if let Some(hidden) = hidden.get_mut(column_use.item_number.wrapping_sub(1)) {
                     *hidden |= !determined.contains(&column_use.column);

@@ -4,18 +4,28 @@
 use node_sql_catalog::parameters::ParameterBinding;
 use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::plan::scan_hints::RangeCondition;
+use node_sql_functions::{ReturnType, Volatility};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
 use super::scan_hints::is_literal_or_parameter;
 use crate::binder::Binder;
+use crate::expression::functions::CallSignature;
 use crate::expression::type_rules::{TypeClass, is_enum_or_set, type_class};
 use crate::sql::{Sql, quote_text, sql};
 
 /// The values are arguments of one SQL function. Further comparisons are left out.
 const VALUES_MAX: usize = 100;
-const CLOCK_FUNCTIONS: [&str; 4] = ["now", "current_timestamp", "curdate", "current_date"];
+
+/// Returns whether an expression is the statement's date, with or without its time, such as `NOW()`.
+fn is_clock(expr: &Expr) -> bool {
+    let ExprKind::Function(call) = &expr.kind else { return false };
+    call.volatility() == Some(Volatility::Clock)
+        && call
+            .signature()
+            .is_some_and(|it| matches!(it.return_type, ReturnType::Date | ReturnType::DateTime))
+}
 
 impl Binder<'_> {
     /// Appends a hint for each locked table to `bound`, which is the translation of the WHERE condition `filter`.
@@ -43,7 +53,7 @@ impl Binder<'_> {
         let (scope, source) = (self.scope(), &self.scope().tables[table]);
         let is_indexed = |column: (usize, usize)| column.0 == table && self.leads_index(column);
         let uses_index = |part: &Expr| self.restriction(part).is_some_and(|(column, _)| is_indexed(column));
-        (scope.locked_tables.contains(&source.sql) || self.mode.access == TableAccess::DmlSource)
+        (scope.locked_tables.contains(&source.sql) || self.mode().access == TableAccess::DmlSource)
             && source.partitions.is_empty()
             && !source.is_optional
             && !scope.has_nested_join
@@ -178,7 +188,6 @@ impl HintBuilder<'_, '_> {
 
     /// Returns whether an expression has one value throughout the statement, and computing it raises no warning.
     fn is_constant(&self, expr: &Expr) -> bool {
-        let is_clock = |expr: &Expr| matches!(&expr.kind, ExprKind::Function(call) if call.database.is_none() && CLOCK_FUNCTIONS.contains(&&*call.name));
         match &expr.kind {
             ExprKind::Null => true,
             ExprKind::Param(number) => {

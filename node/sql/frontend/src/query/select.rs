@@ -15,14 +15,21 @@ use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 
 use super::or_factoring::factor_disjunctions;
 use crate::binder::{Binder, ViewBaseTableMapping};
+use crate::clause::Clause;
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
 use crate::expression::returns_at_most_one_row;
 use crate::expression::type_rules::as_query_column;
 use crate::expression::typed_expr::TypedExpr;
+use crate::expression::volatility::VolatileCalls;
+use crate::mode::BindMode;
 use crate::scope::{ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
 
 pub(crate) use items::BoundSelectItem;
+
+/// Begins the alias of a subquery that only makes SQLite sort the rows before it evaluates a select list. MySQL has no
+/// such subquery, so EXPLAIN leaves it out.
+pub const SORTED_ROWS_ALIAS: &str = "o";
 
 /// A query after binding: its SQLite SQL and result metadata.
 #[derive(Debug, Default)]
@@ -160,13 +167,13 @@ impl Binder<'_> {
         options: SelectOptions,
     ) -> SqlResult<BoundQuery> {
         reject_into(query)?;
-        let aggregate = std::mem::take(&mut self.mode.in_aggregate);
+        let outer = self.mode().clone();
         // An aggregate reads the rows before ROLLUP sets their columns to NULL.
-        let rollup = self.mode.rollup.take_if(|_| aggregate);
-        let selected = self.bind_nested_query(options.scalar, |binder| binder.bind_query(query, options))?;
-        self.mode.in_aggregate = aggregate;
-        self.mode.rollup = rollup.or(self.mode.rollup.take());
-        Ok(selected)
+        let mode =
+            BindMode { in_aggregate: false, rollup: outer.rollup.filter(|_| !outer.in_aggregate), ..outer };
+        self.with_mode(mode, |binder| {
+            binder.bind_nested_query(options.scalar, |binder| binder.bind_query(query, options))
+        })
     }
 
     /// Binds the query of a derived table, view or common table expression.
@@ -176,10 +183,8 @@ impl Binder<'_> {
         options: SelectOptions,
     ) -> SqlResult<BoundQuery> {
         // A derived table is materialized before any row changes, so it may read the target tables.
-        let changed = std::mem::take(&mut self.mode.target_tables);
-        let selected = self.bind_merged_query(query, options)?;
-        self.mode.target_tables = changed;
-        Ok(selected)
+        let mode = BindMode { target_tables: None, ..self.mode().clone() };
+        self.with_mode(mode, |binder| binder.bind_merged_query(query, options))
     }
 
     /// Binds the query of a view that is merged into the outer query.
@@ -322,7 +327,7 @@ impl Binder<'_> {
 
     /// Records which clause of the innermost query is being bound, and whether that clause can reference
     /// select-list aliases.
-    pub(crate) fn enter_clause(&mut self, clause: &'static str, alias_use: SelectAliasPriority) {
+    pub(crate) fn enter_clause(&mut self, clause: Clause, alias_use: SelectAliasPriority) {
         let scope = self.scope_mut();
         (scope.clause, scope.alias_lookup) = (clause, alias_use);
     }
@@ -336,7 +341,7 @@ impl Binder<'_> {
             .map(|from| self.bind_from_with_locking(from, context.locking))
             .transpose()?;
         let from = Sql::clause("FROM", from.as_ref());
-        self.enter_clause("where clause", SelectAliasPriority::No);
+        self.enter_clause(Clause::Where, SelectAliasPriority::No);
         let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);
         let filter = self.bind_where_clause(
             select.from.as_ref(),
@@ -347,12 +352,27 @@ impl Binder<'_> {
         let filter = self.add_scan_hint(select, context, filter)?;
         let filter = self.add_match_markers(filter);
         self.record_group_expressions(select)?;
-        self.enter_clause("field list", SelectAliasPriority::No);
-        let outer = self.mode.rollup.clone();
-        let keys = match context.rollup_level {
-            Some(rollup_level) => self.begin_rollup_level(select, rollup_level)?,
-            None => Vec::new(),
+        self.enter_clause(Clause::SelectList, SelectAliasPriority::No);
+        let Some(grouped) = context.rollup_level else {
+            return self.bind_select_output(select, context, (from, filter), &[], earlier);
         };
+        let (mode, keys) = self.plan_rollup_level(select, grouped)?;
+        self.with_mode(mode, |binder| {
+            binder.bind_select_output(select, context, (from, filter), &keys, earlier)
+        })
+    }
+
+    /// Binds everything after FROM and WHERE. `keys` are the sort keys of a ROLLUP level, and `earlier` counts the
+    /// volatile calls before the SELECT.
+    fn bind_select_output(
+        &mut self,
+        select: &Select,
+        context: SelectContext<'_>,
+        (from, filter): (Sql, Option<Sql>),
+        keys: &[(TypedExpr, bool)],
+        earlier: VolatileCalls,
+    ) -> SqlResult<BoundQuery> {
+        let options = context.options;
         self.bind_named_windows(select)?;
         let mut items = self.bind_grouped_select_list(select, context)?;
         let saving = self.save_volatile_aliases(select, &mut items)?;
@@ -381,7 +401,6 @@ impl Binder<'_> {
             list.push(sql!("{} AS k{},{} AS g{}", key.sql(), n, u8::from(*is_rolled_up), n));
             columns.push(key.result_metadata(String::new()));
         }
-        self.mode.rollup = outer;
         let base_mapping = (options.expose_bases && clauses.is_plain_scan)
             .then(|| self.map_view_to_base_tables(&items, &mut list));
         let level = context.recursion.map(|recursion| self.next_level(recursion.cte_name));
@@ -428,7 +447,7 @@ impl Binder<'_> {
         from: Sql,
         mut filter: Option<Sql>,
     ) -> SqlResult<BoundClauses> {
-        self.enter_clause("group statement", SelectAliasPriority::AfterColumns);
+        self.enter_clause(Clause::GroupBy, SelectAliasPriority::AfterColumns);
         let rollup_level = context.rollup_level.unwrap_or(select.group_by.len());
         let group = self.bind_group_by(
             &select.group_by[..rollup_level],
@@ -436,13 +455,13 @@ impl Binder<'_> {
             items,
         )?;
         let aggregates = self.has_aggregates();
-        self.enter_clause("having clause", SelectAliasPriority::BeforeColumns);
+        self.enter_clause(Clause::Having, SelectAliasPriority::BeforeColumns);
         let mut having = select.having.as_ref().map(|h| self.bind_having(select, h)).transpose()?;
         self.check_having(select, items)?;
         // SQLite treats a query without GROUP BY as aggregated only if its select list has an aggregate.
         let aggregates_only_in_having =
             group.is_empty() && having.is_some() && !aggregates && self.has_aggregates();
-        self.enter_clause("order clause", SelectAliasPriority::AfterColumns);
+        self.enter_clause(Clause::OrderBy, SelectAliasPriority::AfterColumns);
         let is_plain_scan = group.is_empty()
             && having.is_none()
             && select.windows.is_empty()
@@ -521,7 +540,7 @@ impl Binder<'_> {
         }
         let one_table = self.scope().tables.len() == 1;
         for item in order_by.iter().filter(|_| select.distinct && one_table && !is_derived) {
-            let position = self.find_select_item_position(&item.expr, items, "order clause")?;
+            let position = self.find_select_item_position(&item.expr, items, Clause::OrderBy)?;
             // With DISTINCT, a BIT column in ORDER BY is materialized as an integer.
             if let Some(meta) = position.and_then(|position| columns.get_mut(position - 1))
                 && let ColumnType::Bit(_) = meta.ty
@@ -594,7 +613,7 @@ impl Binder<'_> {
         let filter = Sql::clause("WHERE", clauses.filter.as_ref());
         let from = self
             .wrap_in_ordered_subquery(&sql!("{}{}{}", &clauses.from, filter, &clauses.order), &clauses.limit);
-        self.enter_clause("field list", SelectAliasPriority::No);
+        self.enter_clause(Clause::SelectList, SelectAliasPriority::No);
         let items = self.bind_select_list(select, 0)?;
         let each = |(n, item): (usize, &BoundSelectItem)| {
             sql!("{} AS c{}", as_query_column(item.value.sql(), &item.value.ty), n)
@@ -605,7 +624,7 @@ impl Binder<'_> {
     /// Moves the sorted rows into a subquery, so that the select list, including its variable assignments, is
     /// evaluated in that order.
     pub(crate) fn wrap_in_ordered_subquery(&mut self, read: &Sql, rows: &LimitClause) -> Sql {
-        let alias = self.new_alias("o");
+        let alias = self.new_alias(SORTED_ROWS_ALIAS);
         let mut list = Vec::new();
         let mut select = |value: &Sql| {
             list.push(sql!("{} AS k{}", value, list.len()));

@@ -4,13 +4,14 @@
 //! the first are read before the second filters most of them out. Implied equalities are therefore added
 //! wherever they allow a unique key lookup.
 
+use node_sql_functions::Volatility;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, JoinCondition, JoinKind, TableRef};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::ColumnType;
 
 use super::grouping::unique_keys;
 use crate::binder::Binder;
-use crate::expression::functions::{is_builtin, is_volatile};
+use crate::expression::functions::CallSignature;
 use crate::expression::typed_expr::TypedExpr;
 use crate::scope::ColumnRef;
 use crate::sql::Sql;
@@ -118,11 +119,7 @@ impl Binder<'_> {
             ExprKind::Column { .. } => has_column = true,
             ExprKind::Int(_) | ExprKind::Decimal(_) | ExprKind::Str(_) | ExprKind::Negate(_) => {}
             ExprKind::Binary(op, ..) => deterministic &= !op.is_comparison() && !op.is_logical(),
-            ExprKind::Function(call) => {
-                deterministic &= call.database.is_none()
-                    && is_builtin(&call.name)
-                    && !is_volatile(&call.name, call.args.len());
-            }
+            ExprKind::Function(call) => deterministic &= call.volatility() == Some(Volatility::Immutable),
             _ => deterministic = false,
         });
         has_column && deterministic

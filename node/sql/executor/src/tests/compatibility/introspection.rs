@@ -148,3 +148,15 @@ fn metadata_locks_show_their_owners() {
                  WHERE owner_thread_id = CONNECTION_ID() AND lock_status = 'GRANTED'";
     assert_eq!(client.rows(query), "GLOBAL SHARED,TABLE t SHARED_READ,USER LEVEL LOCK job EXCLUSIVE");
 }
+
+#[test]
+fn explain_shows_a_sorted_update_as_one_table() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 2), (2, 1)");
+    for value in ["0", "n + 1", "LAST_INSERT_ID(n)"] {
+        let plan = client.rows(&format!("EXPLAIN UPDATE t SET n = {value} ORDER BY n LIMIT 1"));
+        assert_eq!(plan, client.rows("EXPLAIN UPDATE t SET n = 0 ORDER BY n LIMIT 1"));
+        assert!(plan.contains(",t,") && plan.ends_with("Using filesort"), "{plan}");
+    }
+}

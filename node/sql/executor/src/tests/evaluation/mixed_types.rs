@@ -54,3 +54,14 @@ fn dates_assigned_to_numeric_columns() {
     assert_eq!(client.error("UPDATE t SET id = d").0, 1264);
     assert_eq!(client.error("UPDATE t SET tm = GREATEST(d, d)").0, 1292);
 }
+
+/// MySQL's cache of constants makes these conditions false in WHERE, although they are true in the select list.
+#[test]
+fn conditions_read_the_number_of_a_string_as_the_select_list_does() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE weekdays (n INT); INSERT INTO weekdays VALUES (2)");
+    for condition in ["n IN (DAYNAME('2024-01-31'), 7)", "n BETWEEN 0 AND DAYNAME('2024-01-31')"] {
+        assert_eq!(client.rows(&format!("SELECT {condition} FROM weekdays WHERE {condition}")), "1");
+    }
+}

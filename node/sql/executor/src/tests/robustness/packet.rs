@@ -59,12 +59,14 @@ fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
         ] {
             for (count, number) in [(2, "3"), (3, "3000"), (4, "3")] {
                 let (least, most) = signature.arg_count;
-                let argument = |place: usize| match signature.arg_types(place) {
+                let argument = |place: usize| match signature.argument(place).ty {
                     ArgType::Integer | ArgType::Real => number,
                     ArgType::Date | ArgType::Time => "'2026-09-01 01:02:03'",
-                    ArgType::Text | ArgType::Bytes | ArgType::Document | ArgType::JsonValue => {
-                        strings[place.min(2)]
-                    }
+                    ArgType::Any
+                    | ArgType::Text
+                    | ArgType::Bytes
+                    | ArgType::Document
+                    | ArgType::JsonValue => strings[place.min(2)],
                 };
                 let arguments: Vec<&str> = (0..count.clamp(least, most)).map(argument).collect();
                 let answer = client.try_run(&format!("SELECT LENGTH({name}({}))", arguments.join(", ")));

@@ -72,6 +72,7 @@ fn compare_dates(left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
     }
     let digits = fsp(&left.ty).max(fsp(&right.ty));
     // When a DATETIME literal is compared with a TIME column, only its time part is used.
+    // `t = TIMESTAMP'2020-01-01 00:20:24'` is true for the TIME `00:20:24`.
     let is_datetime = |one: &TypedExpr| type_class(&one.ty) == TypeClass::DateTime && one.is_literal();
     if is_time_column(left) && is_datetime(right) || is_time_column(right) && is_datetime(left) {
         let time = |side: &TypedExpr| sql!("to_time({},{})", side.sql(), digits);
@@ -108,7 +109,9 @@ impl Binder<'_> {
         is_constant == Some(true) || self.find_local_variable(qualifier, name).is_some()
     }
 
-    /// Drops the time of day from a string that is compared with a DATE, if both operands reference columns.
+    /// Drops the time of day from a string that is compared with a DATE, if both operands reference columns. If the
+    /// column `s` holds `'2024-01-31 10:00:00'`, `d = s` is true for that day, but not with the same string as a
+    /// literal.
     pub(super) fn truncate_string_to_date(
         &self,
         written: [&Expr; 2],
@@ -158,7 +161,8 @@ impl Binder<'_> {
             return Ok((l, r));
         }
         if (l, r) == (TypeClass::Time, TypeClass::Text) && !(left.is_column() && is_time_literal(right)) {
-            // A string is compared as a TIME only if it is a literal and the other operand is a column.
+            // A string is compared as a TIME only if it is a literal and the other operand is a column. `t = '0:20:24'`
+            // matches `00:20:24`, but `t = CONCAT(n, ':20:24')` with `n = 0` does not.
             let left = self.as_connection_string(left);
             return self.coerce_operands(&left, right);
         }
@@ -263,7 +267,8 @@ impl Binder<'_> {
         if is_time_column(value) {
             others.iter_mut().for_each(|other| *other = self.fold_string_constant(other));
         }
-        // Beside a number, strings are compared with a TIME as times.
+        // Beside a number, strings are compared with a TIME as times. `t IN ('0:20:24', 5)` matches `00:20:24`, but
+        // `t IN ('0:20:24', 'x')` does not.
         if type_class(&value.ty) == TypeClass::Time
             && others.iter().any(|other| type_class(&other.ty).is_number())
         {

@@ -14,6 +14,7 @@ use crate::expression::aggregates::collate_suffix;
 use crate::expression::coerce::numeric_suffix_tolerance;
 use crate::expression::type_rules::{TypeClass, is_enum_or_set, type_class};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
+use crate::mode::Usage;
 use crate::sql::{Sql, sql};
 
 fn reject_limit(query: &Query) -> SqlResult<()> {
@@ -27,7 +28,8 @@ fn has_variable_items(items: &[TypedExpr]) -> bool {
     items.len() > 1 && items.iter().any(|item| !item.constant && !item.is_parameter())
 }
 
-/// If the IN list of a TIME is not constant, its strings are read as times.
+/// If the IN list of a TIME is not constant, its strings are read as times. `t IN ('0:20:24', string_column)` matches
+/// `00:20:24`.
 fn read_strings_as_times(operands: &mut [TypedExpr]) {
     if let [value, items @ ..] = operands
         && type_class(&value.ty) == TypeClass::Time
@@ -40,7 +42,8 @@ fn read_strings_as_times(operands: &mut [TypedExpr]) {
     }
 }
 
-/// If an IN list is not constant, its integers are compared by bit pattern, regardless of signedness.
+/// If an IN list is not constant, its integers are compared by bit pattern, regardless of signedness. For the largest
+/// BIGINT UNSIGNED, `u IN (-1, n)` is true, but `u IN (-1, 2)` is false.
 fn is_compared_by_bits(left: &TypedExpr, item: &TypedExpr) -> bool {
     [left, item].iter().all(|side| type_class(&side.ty) == TypeClass::Int)
         && (left.ty.can_exceed_i64() || item.ty.can_exceed_i64())
@@ -78,17 +81,24 @@ pub(super) fn may_be_row_valued(operand: &Expr) -> bool {
 
 impl Binder<'_> {
     /// Binds `x IN (a, b, …)`.
-    pub(crate) fn bind_in_list(&mut self, value: &Expr, items: &[Expr], not: bool) -> SqlResult<TypedExpr> {
+    pub(crate) fn bind_in_list(
+        &mut self,
+        value: &Expr,
+        items: &[Expr],
+        not: bool,
+        usage: Usage,
+    ) -> SqlResult<TypedExpr> {
         let prefix = if not { "NOT " } else { "" };
         if let ExprKind::Row(row) = &value.kind {
             let width = |item: &Expr| if let ExprKind::Row(row) = &item.kind { row.len() } else { 0 };
             let is_flat = row.iter().all(|element| width(element) == 0);
             let parts = match items.len() > 1 && is_flat && items.iter().all(|item| width(item) == row.len())
             {
-                true => self.bind_row_in_list(row, items)?,
+                true => self.bind_row_in_list(row, items, usage)?,
                 false => {
-                    let same =
-                        |item| self.bind_comparison(BinaryOp::Equal, value, item).map(|test| test.sql());
+                    let same = |item| {
+                        self.bind_comparison(BinaryOp::Equal, value, item, usage).map(|test| test.sql())
+                    };
                     items.iter().map(same).collect::<SqlResult<Vec<_>>>()?
                 }
             };
@@ -107,7 +117,6 @@ impl Binder<'_> {
         }
         let several = items.len() > 1;
         if several {
-            self.cache_constant_strings(&mut all, std::iter::once(value).chain(items));
             self.binary_operands_as_strings(&mut all);
         } else if super::dates::converts_constants(&all[0]) {
             all[1] = self.fold_string_constant(&all[1]);
@@ -171,8 +180,9 @@ impl Binder<'_> {
         Ok(pairs)
     }
 
-    /// Compares a row with each row of an IN list. The left row determines the comparison types.
-    fn bind_row_in_list(&mut self, row: &[Expr], items: &[Expr]) -> SqlResult<Vec<Sql>> {
+    /// Compares a row with each row of an IN list. The left row determines the comparison types. For the integer 2,
+    /// `(n, n) IN ((2.4, 2), (0, 0))` is true, but `(n, n) = (2.4, 2)` is false.
+    fn bind_row_in_list(&mut self, row: &[Expr], items: &[Expr], usage: Usage) -> SqlResult<Vec<Sql>> {
         let mut columns = Vec::new();
         for (at, value) in row.iter().enumerate() {
             let others = items.iter().map(|item| &row_elements(item)[at]);
@@ -195,7 +205,7 @@ impl Binder<'_> {
                 }
                 binder.compare_values(op, left, &right).map(|test| test.sql())
             };
-            parts.push(self.compare_rows(BinaryOp::Equal, row.len(), of_left)?.sql());
+            parts.push(self.compare_rows(BinaryOp::Equal, row.len(), usage, of_left)?.sql());
         }
         Ok(parts)
     }
@@ -233,11 +243,7 @@ impl Binder<'_> {
             let is_column = !column.org_name.is_empty();
             let mut other = TypedExpr::derived_column(&alias, n, column);
             self.check_collations_compatible(&[value, &other], "=")?;
-            // MySQL caches the left operand, which loses the numeric value of a selected branch.
-            let is_cached_as_string =
-                is_character_string(value) && matches!(value.node, TypedExprKind::Conditional(_));
-            let cached = is_cached_as_string.then(|| value.clone().with_sql(value.sql()));
-            let one = to_number_without_warning(cached.as_ref().unwrap_or(value), &other);
+            let one = to_number_without_warning(value, &other);
             if is_column && is_character_string(&other) && type_class(&value.ty).is_number() {
                 let sql_function = if fits_sqlite_integer(value) { "whole_num" } else { "my_num" };
                 let number = sql!(

@@ -12,6 +12,7 @@ use crate::binder::Binder;
 use crate::expression::binary_strings::unify_charsets;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
+use crate::mode::Usage;
 use crate::sql::{Sql, quote_text, sql};
 
 /// Returns whether a bound is a computed date, or a literal that parses as a date.
@@ -32,24 +33,24 @@ impl Binder<'_> {
         not: bool,
     ) -> SqlResult<TypedExpr> {
         if low == high && matches!(low.kind, ExprKind::Str(_)) {
-            let same = self.bind_comparison(BinaryOp::Equal, value, low)?;
+            let same = self.bind_comparison(BinaryOp::Equal, value, low, Usage::Value)?;
             let other = sql!("(NOT {})", same.sql());
             return Ok(if not { same.with_sql(other) } else { same });
         }
         let mut all = [self.bind_expr(value)?, self.bind_expr(low)?, self.bind_expr(high)?];
-        self.cache_constant_strings(&mut all, [value, low, high]);
         let numbers = all.iter().any(|value| type_class(&value.ty).is_number());
-        // BETWEEN does not use the order of JSON values.
+        // BETWEEN compares JSON values as text, so the JSON number 10 is not between the JSON numbers 9 and 11.
         for json in all.iter_mut().filter(|value| value.ty == ColumnType::Json) {
             *json = if numbers { json.as_number() } else { json.json_as_text() };
         }
-        // If numbers are mixed with strings or dates, all operands are compared as numbers.
+        // If numbers are mixed with strings or dates, all operands are compared as numbers. `'10' BETWEEN 9 AND '11'`
+        // is true.
         let is_text = |value: &TypedExpr| matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
         let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
         let is_date_column = is_date(&all[0]) && all[0].is_table_column();
         if texts && numbers && !(is_date_column && all[1..].iter().all(is_date_bound)) {
             if !is_date_column {
-                [value, low, high].into_iter().for_each(|operand| self.keep_bound_dates(operand));
+                [value, low, high].into_iter().for_each(|operand| self.keep_sent_dates(operand));
             }
             // A bound that is a date still gets as many digits as the column has.
             let ty = if all[0].ty == ColumnType::Date { ColumnType::Date } else { ColumnType::DateTime(6) };

@@ -124,7 +124,7 @@ impl Binder<'_> {
     pub(super) fn record_invalid_number(&mut self, text: &TypedExpr, column: &TypedExpr) {
         if let Some(written) = text.string_literal()
             && column.is_table_column()
-            && matches!(self.scope().clause, "where clause" | "on clause")
+            && self.scope().clause.selects_rows()
             && !text.as_number().is_literal()
         {
             self.output.invalid_number.get_or_insert_with(|| written.to_owned());

@@ -9,6 +9,7 @@ use crate::binder::Binder;
 use crate::expression::conditions::evaluate_only_if_needed;
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
+use crate::mode::Usage;
 use crate::sql::{Sql, sql};
 
 /// A callback that builds the SQL comparison of the nth columns of two rows.
@@ -29,13 +30,14 @@ impl<'a> Binder<'a> {
         op: BinaryOp,
         left: &[Expr],
         right: &[Expr],
+        usage: Usage,
     ) -> SqlResult<TypedExpr> {
         // An inequality compares a column several times. Its volatile operands must be bound, and evaluated, only once.
         let mut scalars = vec![None; left.len()];
-        self.compare_rows(op, left.len(), &mut |binder, op, at| {
+        self.compare_rows(op, left.len(), usage, &mut |binder, op, at| {
             let (left, right) = (&left[at], &right[at]);
             if may_be_row_valued(left) || may_be_row_valued(right) {
-                return Ok(binder.bind_comparison(op, left, right)?.sql());
+                return Ok(binder.bind_comparison(op, left, right, usage)?.sql());
             }
             let (one, other) = match &mut scalars[at] {
                 Some(bound) => bound,
@@ -67,7 +69,7 @@ impl<'a> Binder<'a> {
         if l.len() != r.len() {
             return Err(SqlError::operand_columns(l.len()));
         }
-        let test = self.compare_rows(op, l.len(), &mut |binder, op, at| {
+        let test = self.compare_rows(op, l.len(), Usage::Value, &mut |binder, op, at| {
             binder.compare_values(op, &l[at], &r[at]).map(|test| test.sql())
         })?;
         let sql = sql!("(SELECT only_row({}) FROM {})", test.sql(), Sql::join(tables, ","));
@@ -79,6 +81,7 @@ impl<'a> Binder<'a> {
         &mut self,
         op: BinaryOp,
         width: usize,
+        usage: Usage,
         compare: ColumnComparator<'_, 'a>,
     ) -> SqlResult<TypedExpr> {
         let strict = match op {
@@ -87,7 +90,7 @@ impl<'a> Binder<'a> {
             other => other,
         };
         // MySQL stops at the first column that decides. In a filter, SQLite does so too.
-        let is_filter = matches!(self.scope().clause, "where clause" | "on clause");
+        let is_filter = usage == Usage::Filter;
         let join = |operands: Vec<Sql>, connective| {
             let guard = |(at, sql): (usize, Sql)| {
                 if at > 0 && !is_filter && sql.is_volatile() { evaluate_only_if_needed(&sql) } else { sql }

@@ -38,7 +38,8 @@ pub(super) fn year_of_date(date: &TypedExpr, other: &TypedExpr) -> Option<TypedE
     Some(TypedExpr::new(sql!("my_year({})", date.sql()), ColumnType::BIGINT))
 }
 
-/// Changes a YEAR operand to INT, for comparisons in which two-digit numbers are not expanded to years.
+/// Changes a YEAR operand to INT, for comparisons in which two-digit numbers are not expanded to years. For 2024,
+/// `y = 24` is true, but `y IN (24, 25)` is false.
 pub(super) fn treat_year_as_integer(value: &mut TypedExpr) {
     if value.ty == ColumnType::Year {
         value.ty = ColumnType::INT;

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use node_sql_functions::{MaxResultLength, UNLIMITED_ARGS};
+use node_sql_catalog::parameters::ParameterType;
+use node_sql_functions::MaxResultLength;
 use node_sql_parser::ast::{BinaryOp, Expr, FunctionCall};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
@@ -12,7 +13,7 @@ use node_sql_types::temporal::parse_datetime_prefix;
 use node_sql_types::types::{ColumnType, IntKind, LobKind};
 
 use super::temporal::string_fraction_digits;
-use super::{SpecialCaseFunction, special_case_function};
+use super::{CustomFunction, custom};
 use crate::binder::Binder;
 use crate::expression::compare::{invalid_date_as_zero, is_date};
 use crate::expression::conditional::{BranchSelector, ConditionalExpr, has_cast_parameter};
@@ -23,30 +24,40 @@ use crate::expression::type_rules::{
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
-    special_case_function("any_value", (1, 1), |binder, call| binder.bind_any_value(&call.args[0])),
-    special_case_function("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
-        .length_of_longest_operand(),
-    special_case_function("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
-    special_case_function("greatest", (2, UNLIMITED_ARGS), |binder, call| {
-        binder.bind_greatest_or_least(call, "max")
+pub(super) const FUNCTIONS: &[CustomFunction] = &[
+    custom("any_value(any) any?, never too long, keeps small integers", |binder, call| {
+        binder.bind_any_value(&call.args[0])
     })
-    .length_of_longest_operand()
-    .null_if_any_operand_null(),
-    special_case_function("if", (3, 3), |binder, call| match call.args.as_slice() {
-        [test, yes, no] => binder.bind_case(None, [(test, yes)], Some(no)),
-        _ => Err(super::argument_count_error("if")),
+    .length_of_longest_operand(),
+    custom("coalesce(any:result, …) any?, selects, never too long, associative", |binder, call| {
+        binder.bind_coalesce(call)
+    })
+    .length_of_longest_operand(),
+    custom("elt", |binder, call| binder.bind_elt(call)),
+    custom(
+        "greatest(any:result, any:result[, any:follower, …]) any, selects, never too long, associative",
+        |binder, call| binder.bind_greatest_or_least(call, "max"),
+    )
+    .length_of_longest_operand(),
+    custom("if(any, any:result, any:result) any?, selects, never too long, keeps date", |binder, call| {
+        match call.args.as_slice() {
+            [test, yes, no] => binder.bind_case(None, [(test, yes)], Some(no), false),
+            _ => Err(super::argument_count_error("if")),
+        }
     })
     .length(MaxResultLength::IntegerFn(|operands| {
         operands.get(1..)?.iter().map(|operand| operand.characters).max()
     })),
-    special_case_function("ifnull", (2, 2), |binder, call| binder.bind_coalesce(call)),
-    special_case_function("least", (2, UNLIMITED_ARGS), |binder, call| {
-        binder.bind_greatest_or_least(call, "min")
-    })
-    .length_of_longest_operand()
-    .null_if_any_operand_null(),
-    special_case_function("nullif", (2, 2), |binder, call| binder.bind_null_if(call))
+    custom(
+        "ifnull(any:result, any:result) any?, selects, never too long, keeps small integers, keeps bigint",
+        |binder, call| binder.bind_coalesce(call),
+    ),
+    custom(
+        "least(any:result, any:result[, any:follower, …]) any, selects, never too long, associative",
+        |binder, call| binder.bind_greatest_or_least(call, "min"),
+    )
+    .length_of_longest_operand(),
+    custom("nullif(any:result, any:result) any?, selects", |binder, call| binder.bind_null_if(call))
         .length_of_first_operand(),
 ];
 
@@ -114,14 +125,14 @@ impl Binder<'_> {
         (ty, forms)
     }
 
-    /// Binds CASE or IF.
+    /// Binds CASE or IF. A stored program's CASE statement compares JSON values like `=`, and not as text.
     pub(crate) fn bind_case<'e>(
         &mut self,
         operand: Option<&Expr>,
         whens: impl IntoIterator<Item = (&'e Expr, &'e Expr)>,
         otherwise: Option<&Expr>,
+        is_statement: bool,
     ) -> SqlResult<TypedExpr> {
-        let is_statement = std::mem::take(&mut self.mode.is_case_statement);
         let whens = Vec::from_iter(whens);
         let mut compared: Vec<TypedExpr> =
             operand.map(|operand| self.bind_expr(operand)).transpose()?.into_iter().collect();
@@ -171,7 +182,8 @@ impl Binder<'_> {
         let mut tests = Vec::new();
         for when in compared.iter().skip(1) {
             let operand = &compared[0];
-            // If the operand is a string, a date in WHEN is compared as a string.
+            // If the operand is a string, a date in WHEN is compared as a string. `CASE '2024-1-31' WHEN d` does not
+            // match, although `'2024-1-31' = d` is true.
             let when = match is_text(operand) && type_class(&when.ty).is_temporal() {
                 true => self.as_connection_string(when),
                 false if is_text(when) && type_class(&operand.ty) == TypeClass::Time => {
@@ -208,6 +220,8 @@ impl Binder<'_> {
     }
 
     fn bind_null_if(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        // NULLIF returns a date or time as a string, in the form in which the client has sent it.
+        self.keep_sent_types(call.args.first(), &[ParameterType::DateTime, ParameterType::Time]);
         let args = self.bind_args(call)?;
         if args.iter().all(|arg| matches!(type_class(&arg.ty), TypeClass::Text | TypeClass::Null)) {
             self.require_common_collation(&args, &call.name, true)?;
@@ -349,7 +363,8 @@ impl Binder<'_> {
             }
             sql!("{}({})", sql_function, Sql::join(forms, ","))
         });
-        // With a TIME or YEAR among them, the arguments of a VARCHAR result are compared again as numbers if one is needed.
+        // If a TIME or YEAR is among the arguments of a VARCHAR result, they are compared again where a number is
+        // needed. For the TIME `00:20:24`, `GREATEST(t, '9')` is `'9'`, but `GREATEST(t, '9') + 0` is 2024.
         let node = if matches!(type_class(&ty), TypeClass::Text | TypeClass::Blob)
             && merges_to_varchar(&args)
             && args.iter().any(|arg| matches!(arg.ty, ColumnType::Time(_) | ColumnType::Year))
@@ -360,12 +375,18 @@ impl Binder<'_> {
                 .with_integer(|_| sql!("{}({})", sql_function, integers));
             TypedExprKind::StringWithNumber(sql, Box::new(number))
         } else if args.iter().any(TypedExpr::is_time_without_date) || mixes_bound_time(&args) {
-            // Such a time has the zero date, so it competes by its time only with other values of that date.
+            // A TIME parameter gets the zero date. If the result is read as a time, as in `HOUR(GREATEST(?, d))`, the
+            // times of day are therefore compared only if no argument has a real date.
             let has_date = |arg: &TypedExpr| sql!("{} >= '0000-00-01'", arg.sql());
             let has_date = Sql::join(args.iter().filter(|arg| is_date(arg)).map(has_date), " OR ");
             let times = args.iter().map(|arg| sql!("to_time({},6)", arg.as_time()).collate("time"));
             let time = sql!("iif({},{},{}({}))", has_date, &sql, sql_function, Sql::join(times, ","));
-            TypedExprKind::TemporalString { text: sql.clone(), date: sql, time, folded: None }
+            match type_class(&ty) {
+                TypeClass::Date | TypeClass::DateTime => {
+                    TypedExprKind::TimeWithoutDate { datetime: sql, time }
+                }
+                _ => TypedExprKind::TemporalString { text: sql.clone(), date: sql, time, folded: None },
+            }
         } else {
             TypedExprKind::SelectedOperand(sql)
         };

@@ -1,41 +1,38 @@
 //! JSON functions that need custom binding.
 
-use node_sql_functions::UNLIMITED_ARGS;
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::collation_by_name;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind};
 
-use super::{
-    SpecialCaseFunction, argument_count_error, build_call_sql, is_number_or_temporal, special_case_function,
-};
+use super::{CustomFunction, argument_count_error, build_call_sql, custom, is_number_or_temporal};
 use crate::binder::Binder;
 use crate::expression::type_rules::{is_enum_or_set, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
-    special_case_function("json_quote", (1, 1), |binder, call| {
+pub(super) const FUNCTIONS: &[CustomFunction] = &[
+    custom("json_quote", |binder, call| {
         let args = binder.bind_args(call)?;
         if is_number_or_temporal(&args[0]) || args[0].ty == ColumnType::Json {
             return Err(SqlError::incorrect_type());
         }
         binder.bind_by_signature(call, args)
     }),
-    special_case_function("json_valid", (1, 1), |binder, call| {
+    custom("json_valid", |binder, call| {
         let args = binder.bind_args(call)?;
         if is_number_or_temporal(&args[0]) || args[0].is_binary_string() {
             return Ok(TypedExpr::new(sql!("iif({} IS NULL,NULL,0)", args[0].sql()), ColumnType::BIGINT));
         }
         binder.bind_by_signature(call, args)
     }),
-    special_case_function("json_object", (0, UNLIMITED_ARGS), |binder, call| {
+    custom("json_object", |binder, call| {
         let args = with_text_keys(binder.bind_args(call)?);
         binder.bind_by_signature(call, args)
     }),
-    special_case_function("json_search", (3, UNLIMITED_ARGS), |binder, call| binder.bind_json_search(call)),
-    special_case_function("json_value", (1, 2), |binder, call| binder.bind_json_value(call, None)),
+    custom("json_search(document, any, any, …) json?", |binder, call| binder.bind_json_search(call)),
+    custom("json_value(any[, any]) any?", |binder, call| binder.bind_json_value(call, None)),
 ];
 
 /// Converts the argument at index `at` of a function to a document. As in MySQL, a value of the wrong type is an error

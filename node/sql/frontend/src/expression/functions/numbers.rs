@@ -4,7 +4,7 @@ use node_sql_parser::ast::{BinaryOp, FunctionCall};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::{ColumnType, IntKind, Value};
 
-use super::{SpecialCaseFunction, special_case_function};
+use super::{CustomFunction, custom};
 use crate::binder::Binder;
 use crate::expression::aggregates::reads_rows;
 use crate::expression::type_rules::{
@@ -13,17 +13,16 @@ use crate::expression::type_rules::{
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, sql};
 
-pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
-    special_case_function("abs", (1, 1), |binder, call| {
+pub(super) const FUNCTIONS: &[CustomFunction] = &[
+    custom("abs(real:result) any, overflows", |binder, call| {
         let args = binder.bind_args(call)?;
         let number = numeric_argument(&args[0]);
         let sql = sql!("num_abs({})", number.sql());
         Ok(TypedExpr::new(sql, arithmetic_result_type(number.ty)).with_scale_of(&args))
     })
-    .length_of_first_operand()
-    .null_if_any_operand_null(),
-    special_case_function("bin oct", (1, 1), |binder, call| binder.bind_base_conversion(call)),
-    special_case_function("bit_count", (1, 1), |binder, call| {
+    .length_of_first_operand(),
+    custom("bin oct", |binder, call| binder.bind_base_conversion(call)),
+    custom("bit_count", |binder, call| {
         let mut args = binder.bind_args(call)?;
         // For a binary string, BIT_COUNT counts the bits of all its bytes.
         if type_class(&args[0].ty) != TypeClass::Blob || args[0].is_literal() {
@@ -31,30 +30,26 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         }
         binder.bind_by_signature(call, args)
     }),
-    special_case_function("ceil ceiling", (1, 1), |binder, call| {
-        binder.bind_floor_or_ceiling(call, "num_ceil")
-    })
-    .null_if_any_operand_null(),
-    special_case_function("conv", (3, 3), |binder, call| binder.bind_base_conversion(call)),
-    special_case_function("floor", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_floor"))
-        .null_if_any_operand_null(),
-    special_case_function("format", (2, 3), |binder, call| {
+    custom("ceil ceiling(real:result) any", |binder, call| binder.bind_floor_or_ceiling(call, "num_ceil")),
+    custom("conv", |binder, call| binder.bind_base_conversion(call)),
+    custom("floor(real:result) any", |binder, call| binder.bind_floor_or_ceiling(call, "num_floor")),
+    custom("format", |binder, call| {
         let mut args = binder.bind_args(call)?;
         args[0] = format_function_operand(&args[0]);
 
         binder.bind_by_signature(call, args)
     }),
-    special_case_function("mod", (2, 2), |binder, call| {
+    custom("mod(real:result, real:result) any?", |binder, call| {
         let args = binder.bind_args(call)?;
         binder.bind_arithmetic(BinaryOp::Modulo, &args[0], &args[1])
     })
     .length_of_first_operand(),
-    special_case_function("pi", (0, 0), |binder, call| {
+    custom("pi", |binder, call| {
         // PI() is displayed with six decimals but computed at full precision.
         let ty = ColumnType::Double { unsigned: false, digits: Some((8, 6)), zerofill: false };
         Ok(TypedExpr { ty, ..binder.bind_by_signature(call, Vec::new())? })
     }),
-    special_case_function("rand", (0, 1), |binder, call| {
+    custom("rand", |binder, call| {
         let mut args = binder.bind_args(call)?;
         if args.first().is_some_and(|seed| seed.constant || !reads_rows(&call.args[0]) && !seed.is_volatile())
         {
@@ -66,16 +61,16 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         let list = Sql::join(args.iter().map(|arg| arg.unrounded().sql()), ",");
         Ok(TypedExpr::new(sql!("my_rand({})", list), ColumnType::DOUBLE))
     }),
-    special_case_function("round", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_round"))
-        .null_if_any_operand_null(),
-    special_case_function("sign", (1, 1), |binder, call| {
+    custom("round(any:decimal[, whole]) any", |binder, call| {
+        binder.bind_round_or_truncate(call, "num_round")
+    }),
+    custom("sign(real) int?", |binder, call| {
         let args = binder.bind_args(call)?;
         Ok(TypedExpr::new(sql!("num_sign({})", numeric_argument(&args[0]).sql()), ColumnType::BIGINT))
     }),
-    special_case_function("truncate", (1, 2), |binder, call| {
+    custom("truncate(any:decimal[, whole]) any", |binder, call| {
         binder.bind_round_or_truncate(call, "num_truncate")
-    })
-    .null_if_any_operand_null(),
+    }),
 ];
 
 /// Converts the first argument of FORMAT to the number that is formatted.

@@ -1,25 +1,22 @@
 //! String functions that need custom binding.
 
-use node_sql_functions::UNLIMITED_ARGS;
 use node_sql_parser::ast::{BinaryOp, ExprKind, FunctionCall};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind, Value};
 
-use super::{SpecialCaseFunction, build_call_sql, special_case_function};
+use super::{CustomFunction, build_call_sql, custom};
 use crate::binder::Binder;
 use crate::expression::binary_strings::{adopt_charset, overriding_collation, unify_charsets};
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
-    special_case_function("char", (1, UNLIMITED_ARGS), |binder, call| binder.bind_char_function(call))
-        .never_null(),
-    special_case_function("charset collation", (1, 1), |binder, call| binder.bind_charset_or_collation(call))
-        .never_null(),
-    special_case_function("coercibility", (1, 1), |binder, call| {
+pub(super) const FUNCTIONS: &[CustomFunction] = &[
+    custom("char(whole, …) any!", |binder, call| binder.bind_char_function(call)),
+    custom("charset collation(any) system?", |binder, call| binder.bind_charset_or_collation(call)),
+    custom("coercibility(any) int! 10", |binder, call| {
         let args = binder.bind_args(call)?;
         let number = match call.args[0].kind {
             _ if args[0].is_null_literal() => Coercibility::Ignorable,
@@ -27,20 +24,14 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
             _ => args[0].coercibility,
         };
         Ok(binder.fold_type_dependent_result(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
-    })
-    .digits(10)
-    .never_null(),
-    special_case_function("concat", (1, UNLIMITED_ARGS), |binder, call| {
+    }),
+    custom("concat(text, …) like", |binder, call| {
         let args = binder.bind_args(call)?;
         binder.concatenate(&args)
-    })
-    .null_if_any_operand_null(),
-    special_case_function("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call))
-        .digits(3),
-    special_case_function("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
-        .digits(3)
-        .null_if_any_operand_null(),
-    special_case_function("hex", (1, 1), |binder, call| {
+    }),
+    custom("field(any:peer, any:peer, …) int! 3", |binder, call| binder.bind_field_function(call)),
+    custom("find_in_set(any, any) int 3", |binder, call| binder.bind_find_in_set(call)),
+    custom("hex", |binder, call| {
         let mut args = binder.bind_args(call)?;
         if !type_class(&args[0].ty).is_number() {
             return binder.bind_by_signature(call, args);
@@ -50,47 +41,41 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         let digits = binder.bind_by_signature(call, args)?;
         Ok(TypedExpr { ty: varchar(16, binder.input.collation), ..digits })
     }),
-    special_case_function("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
-        .digits(11)
-        .null_if_any_operand_null(),
-    special_case_function("interval", (2, UNLIMITED_ARGS), |binder, call| {
+    custom("instr(any, any[, any]) int 11", |binder, call| binder.bind_locate(call, 1, 0)),
+    custom("interval(any:int, any:int, …) int! 2", |binder, call| {
         let numbers = binder.bind_args(call)?.into_iter().map(|arg| arg.as_number().sql());
         Ok(TypedExpr::new(build_call_sql("my_interval", numbers), ColumnType::BIGINT).not_null())
-    })
-    .digits(2)
-    .never_null(),
-    special_case_function("isnull", (1, 1), |binder, call| {
+    }),
+    custom("isnull(any) truth! 1", |binder, call| {
         let args = binder.bind_args(call)?;
         Ok(TypedExpr::new(sql!("(({}) IS NULL)", args[0].as_string()), ColumnType::BIGINT).not_null())
-    })
-    .digits(1)
-    .never_null(),
-    special_case_function("locate", (2, 3), |binder, call| binder.bind_locate(call, 0, 1))
-        .digits(11)
-        .null_if_any_operand_null(),
-    special_case_function("regexp_instr", (2, 6), |binder, call| binder.bind_regexp_call(call)),
-    special_case_function("regexp_like", (2, 3), |binder, call| binder.bind_regexp_call(call)).digits(1),
-    special_case_function("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
-    special_case_function("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
-    special_case_function("strcmp", (2, 2), |binder, call| {
+    }),
+    custom("locate(any, any[, whole]) int 11", |binder, call| binder.bind_locate(call, 0, 1)),
+    custom("regexp_instr(any, any[, whole, whole, whole, any]) int?", |binder, call| {
+        binder.bind_regexp_call(call)
+    }),
+    custom("regexp_like(any, any[, any]) truth? 1", |binder, call| binder.bind_regexp_call(call)),
+    custom("regexp_replace(any, any, any[, whole, whole, any]) any?", |binder, call| {
+        binder.bind_regexp_call(call)
+    }),
+    custom("regexp_substr(any, any[, whole, whole, any]) any?", |binder, call| binder.bind_regexp_call(call)),
+    custom("strcmp(any, any) truth 2", |binder, call| {
         let args = binder.bind_unified_string_args(call)?;
         let collation = binder.argument_collation(call, &args, true)?;
         let list = Sql::join(args.iter().map(TypedExpr::as_string), ",");
         Ok(TypedExpr::new(sql!("my_strcmp({},{})", list, quote_text(collation)), ColumnType::BIGINT))
-    })
-    .digits(2)
-    .null_if_any_operand_null(),
-    special_case_function("trim", (1, 2), |binder, call| binder.bind_trim(call)).null_if_any_operand_null(),
-    special_case_function("uuid", (0, 0), |binder, call| {
+    }),
+    custom("trim(any[, any]) like", |binder, call| binder.bind_trim(call)),
+    custom("uuid", |binder, call| {
         let uuid = binder.bind_by_signature(call, Vec::new())?;
         Ok(TypedExpr { ty: varchar(36, Collation::system()), ..uuid })
     }),
-    special_case_function("uuid_to_bin", (1, 2), |binder, call| {
+    custom("uuid_to_bin(any[, whole]) blob?", |binder, call| {
         let list = Sql::join(binder.bind_args(call)?.iter().map(TypedExpr::as_string), ",");
         Ok(TypedExpr::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16))
             .with_coercibility(Coercibility::Coercible))
     }),
-    special_case_function("weight_string", (1, 1), |binder, call| {
+    custom("weight_string(any) blob?", |binder, call| {
         let args = binder.bind_args(call)?;
         let collation =
             if any_binary(&args) { "BINARY" } else { binder.common_collation(&args).sqlite_name() };
@@ -202,7 +187,8 @@ impl Binder<'_> {
             _ => arg.json_as_text(),
         };
         let mut args: Vec<TypedExpr> = args.iter().map(form).collect();
-        // Unlike `=`, FIELD compares strings in the collation of its first argument.
+        // Unlike `=`, FIELD compares strings in the collation of its first argument. If `s` is case-insensitive, so is
+        // `FIELD(s, 'A' COLLATE utf8mb4_bin)`.
         if type_class(&args[0].ty) == TypeClass::Text {
             // A parameter has the collation of the first argument that has a type of its own.
             if args[0].is_parameter()
@@ -240,7 +226,11 @@ impl Binder<'_> {
     fn bind_char_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_args(call)?;
         let length = 4 * args.len() as u32;
-        let char = build_call_sql("my_char", args.iter().map(|arg| arg.as_number().sql()));
+        // CHAR uses the low four bytes, which a large unsigned value would lose if it were clamped.
+        let code = |arg: &TypedExpr| {
+            if arg.ty.can_exceed_i64() { arg.as_bitwise_operand() } else { arg.as_number().sql() }
+        };
+        let char = build_call_sql("my_char", args.iter().map(code));
         match &call.keyword {
             Some(charset) if charset != "binary" => {
                 if !matches!(charset.as_str(), "utf16" | "ucs2" | "utf32") {

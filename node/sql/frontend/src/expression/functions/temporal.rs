@@ -1,13 +1,13 @@
 //! Date and time functions that need custom binding.
 
-use node_sql_functions::{MaxResultLength, max_formatted_length};
+use node_sql_functions::{MaxResultLength, Property, max_formatted_length};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall, Interval};
 use node_sql_parser::literals::fraction_digits;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::types::{ColumnType, Value};
 
-use super::{SpecialCaseFunction, argument_count_error, is_builtin, special_case_function};
+use super::{CallSignature, CustomFunction, argument_count_error, custom};
 use crate::binder::Binder;
 use crate::expression::compare::is_date;
 use crate::expression::conditional::has_cast_parameter;
@@ -15,20 +15,20 @@ use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
-    special_case_function("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
-    special_case_function("at_time_zone", (2, 2), |binder, call| binder.bind_at_time_zone(call)),
-    special_case_function("convert_tz", (3, 3), |binder, call| {
+pub(super) const FUNCTIONS: &[CustomFunction] = &[
+    custom("addtime(time:time, time:time) any?, keeps date", |binder, call| binder.bind_add_time(call, 1)),
+    custom("at_time_zone(any, any) datetime?", |binder, call| binder.bind_at_time_zone(call)),
+    custom("convert_tz(date, any, any) datetime?, named zones", |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let (at, digits) = (args[0].as_date(), datetime_fraction_digits(&args[0]));
         let sql = sql!("to_datetime(convert_tz({},{},{}),{})", at, args[1].sql(), args[2].sql(), digits);
         Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
     }),
-    special_case_function("curdate current_date", (0, 0), |_, _| Ok(current_date_call("my_curdate()"))),
-    special_case_function("curtime current_time", (0, 1), |_, call| {
+    custom("curdate current_date() date!, clock", |_, _| Ok(current_date_call("my_curdate()"))),
+    custom("curtime current_time([any]) any!, clock", |_, call| {
         current_time_call(call, "my_curtime", ColumnType::Time)
     }),
-    special_case_function("dayname", (1, 1), |binder, call| {
+    custom("dayname", |binder, call| {
         let args = binder.bind_args(call)?;
         let number = sql!(
             "CAST(my_weekday({}) AS REAL)",
@@ -38,11 +38,12 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         let number = Box::new(TypedExpr::new(number, ColumnType::DOUBLE));
         Ok(TypedExpr { node: TypedExprKind::StringWithNumber(name.sql(), number), ..name })
     }),
-    special_case_function("extract", (1, 1), |binder, call| binder.bind_extract(call))
-        .length(MaxResultLength::Explicit),
-    special_case_function("from_unixtime", (1, 2), |binder, call| binder.bind_from_unixtime(call))
-        .length(MaxResultLength::TextFn(max_formatted_length)),
-    special_case_function("get_format", (1, 1), |binder, call| {
+    custom("extract(date) int?", |binder, call| binder.bind_extract(call)).length(MaxResultLength::Explicit),
+    custom("from_unixtime(any:decimal[, any]) any?, session zone", |binder, call| {
+        binder.bind_from_unixtime(call)
+    })
+    .length(MaxResultLength::TextFn(max_formatted_length)),
+    custom("get_format(any) text?", |binder, call| {
         let kind = quote_text(call.keyword.as_deref().unwrap_or_default());
         let args = binder.bind_temporal_args(call)?;
         Ok(TypedExpr::new(
@@ -50,38 +51,38 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
             varchar(17, binder.input.collation),
         ))
     }),
-    special_case_function("maketime", (3, 3), |binder, call| {
+    custom("maketime(whole, whole, any:decimal) any?", |binder, call| {
         let args = binder.bind_seconds_args(call)?;
         let scale = seconds_fraction_digits(&args[2]);
         let list = sql!("{},{},{}", args[0].sql(), args[1].sql(), args[2].as_seconds());
         Ok(TypedExpr::new(sql!("maketime({},{})", list, scale), ColumnType::Time(scale)))
     }),
-    special_case_function("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
+    custom("now current_timestamp localtime localtimestamp([any]) datetime!, clock", |_, call| {
         current_time_call(call, "my_now", ColumnType::DateTime)
     }),
-    special_case_function("sec_to_time", (1, 1), |binder, call| {
+    custom("sec_to_time(any:decimal) any?", |binder, call| {
         let args = binder.bind_seconds_args(call)?;
         let scale = seconds_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("sec_to_time({},{})", args[0].as_seconds(), scale), ColumnType::Time(scale)))
     }),
-    special_case_function("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
-    special_case_function("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
-    special_case_function("sysdate", (0, 1), |_, call| {
+    custom("str_to_date(any, any) any?, keeps date", |binder, call| binder.bind_str_to_date(call)),
+    custom("subtime(time:time, time:time) any?, keeps date", |binder, call| binder.bind_add_time(call, -1)),
+    custom("sysdate([any]) datetime!, changing, unsafe", |_, call| {
         current_time_call(call, "my_sysdate", ColumnType::DateTime)
     }),
-    special_case_function("time", (1, 1), |binder, call| {
+    custom("time(time) any?", |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let digits = argument_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("to_time({},{})", args[0].as_time(), digits), ColumnType::Time(digits)))
     }),
-    special_case_function("timediff", (2, 2), |binder, call| binder.bind_time_diff(call)),
-    special_case_function("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
-    special_case_function("timestampadd", (2, 2), |binder, call| {
+    custom("timediff(any:peer, any:peer) any?", |binder, call| binder.bind_time_diff(call)),
+    custom("timestamp(date[, time:time]) datetime?, keeps date", |binder, call| binder.bind_timestamp(call)),
+    custom("timestampadd(whole, any) any?, keeps date", |binder, call| {
         let [amount, base] = call.args.as_slice() else { return Err(argument_count_error("timestampadd")) };
         let unit = call.keyword.clone().unwrap_or_default();
         binder.bind_date_add(base, &Interval { amount: amount.clone(), unit }, false)
     }),
-    special_case_function("timestampdiff", (2, 2), |binder, call| {
+    custom("timestampdiff(date, date) int?", |binder, call| {
         let args = binder.bind_args(call)?;
         let unit = call.keyword.as_deref().unwrap_or_default();
 
@@ -91,13 +92,12 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         let sql = sql!("timestamp_diff('{}',{},{})", unit, form(&args[0]), form(&args[1]));
         Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }),
-    special_case_function("unix_timestamp", (0, 1), |binder, call| binder.bind_unix_timestamp(call))
-        .null_if_any_operand_null(),
-    special_case_function("utc_date", (0, 0), |_, _| Ok(current_date_call("my_utc_date()"))),
-    special_case_function("utc_time", (0, 1), |_, call| {
-        current_time_call(call, "my_utc_time", ColumnType::Time)
+    custom("unix_timestamp([date]) any, clock, immutable with arguments, session zone", |binder, call| {
+        binder.bind_unix_timestamp(call)
     }),
-    special_case_function("utc_timestamp", (0, 1), |_, call| {
+    custom("utc_date() date!, clock", |_, _| Ok(current_date_call("my_utc_date()"))),
+    custom("utc_time([any]) any!, clock", |_, call| current_time_call(call, "my_utc_time", ColumnType::Time)),
+    custom("utc_timestamp([any]) datetime!, clock", |_, call| {
         current_time_call(call, "my_utc_timestamp", ColumnType::DateTime)
     }),
 ];
@@ -141,16 +141,15 @@ fn datetime_argument(value: &TypedExpr) -> Sql {
 }
 
 /// Converts `value`, the bound form of `expr`, for a function that takes a time interval. Literals and most functions
-/// then lose their date. Columns and date arithmetic keep it, which makes ADDTIME return NULL.
+/// then lose their date, so `ADDTIME(dt, TIMESTAMP'2024-01-01 01:00:00')` adds an hour. Columns and date arithmetic
+/// keep it, so `ADDTIME(dt, dt)` is NULL.
 fn interval_argument(expr: &Expr, value: &TypedExpr) -> Sql {
     let loses_date = match &expr.kind {
         ExprKind::Cast(..) | ExprKind::Temporal(..) => true,
-        ExprKind::Function(call) => match &*call.name {
-            "adddate" | "subdate" | "date_add" | "date_sub" | "timestampadd" | "addtime" | "subtime"
-            | "str_to_date" | "if" => false,
-            "timestamp" => call.args.len() == 1,
-            name => call.database.is_none() && call.over.is_none() && is_builtin(name),
-        },
+        ExprKind::Function(call) => {
+            let keeps_date = call.has(Property::KeepsDate) && call.args.len() > 1;
+            call.is_builtin() && call.over.is_none() && !keeps_date
+        }
         _ => false,
     };
     if loses_date && is_date(value) { sql!("to_time({},6)", value.as_time()) } else { value.as_time() }
@@ -259,7 +258,7 @@ impl Binder<'_> {
     /// Binds TIMEDIFF, which is NULL unless both values are times, both are dates or both are datetimes.
     fn bind_time_diff(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_temporal_args(call)?;
-        call.args.iter().for_each(|arg| self.keep_bound_dates(arg));
+        call.args.iter().for_each(|arg| self.keep_sent_dates(arg));
         let digits = max_fsp(&args);
         let as_date = |arg: &TypedExpr| match &arg.node {
             TypedExprKind::WidenedDate { original, .. } => original.clone(),

@@ -1,5 +1,6 @@
 //! Binding of the select list.
 
+use node_sql_functions::Property;
 use node_sql_parser::ast::{Expr, ExprKind, Select, SelectListItem};
 use node_sql_parser::lexer::{TokenKind, replace_non_bmp, tokenize};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -8,6 +9,8 @@ use node_sql_types::types::ColumnMeta;
 
 use super::SelectContext;
 use crate::binder::Binder;
+use crate::clause::Clause;
+use crate::expression::functions::CallSignature;
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::windows::find_window_function;
 use crate::privileges::ColumnSource;
@@ -103,7 +106,7 @@ impl Binder<'_> {
         }
         let mut grouped = Vec::new();
         for term in &select.group_by {
-            grouped.extend(self.find_select_item_position(&term.expr, items, "group statement")?);
+            grouped.extend(self.find_select_item_position(&term.expr, items, Clause::GroupBy)?);
         }
         let is_name = |expr: &Expr, alias: &str| match &expr.kind {
             ExprKind::Column { name, .. } => name.eq_ignore_ascii_case(alias),
@@ -216,7 +219,12 @@ impl Binder<'_> {
             let column = &scope.tables[t].columns[c];
             self.output.accesses.record_column_read(scope.tables[t].source.as_ref(), &column.name);
             let mut value = scope.tables[t].column(c);
-            if self.mode.rollup.iter().flat_map(|rolled| &rolled.rolled_up).any(|(_, sql)| *sql == column.sql)
+            if self
+                .mode()
+                .rollup
+                .iter()
+                .flat_map(|rolled| &rolled.rolled_up)
+                .any(|(_, sql)| *sql == column.sql)
             {
                 value = TypedExpr::null(value.ty);
             }
@@ -240,7 +248,7 @@ impl Binder<'_> {
         &self,
         expr: &Expr,
         items: &[BoundSelectItem],
-        clause: &str,
+        clause: Clause,
     ) -> SqlResult<Option<usize>> {
         match &expr.kind {
             ExprKind::Int(n) => match usize::try_from(*n) {
@@ -282,9 +290,7 @@ impl Binder<'_> {
             expr.walk(&mut |part| {
                 if let ExprKind::Function(call) = &part.kind {
                     windows |= call.over.is_some();
-                    let concatenates =
-                        matches!(call.name.as_str(), "group_concat" | "json_arrayagg" | "json_objectagg");
-                    sorted |= call.distinct || concatenates;
+                    sorted |= call.distinct || call.has(Property::NeedsSortedRows);
                 }
             });
         }
@@ -292,7 +298,7 @@ impl Binder<'_> {
             return Ok(true);
         }
         for term in select.group_by.iter().filter(|_| !sorted) {
-            let position = self.find_select_item_position(&term.expr, items, "group statement")?;
+            let position = self.find_select_item_position(&term.expr, items, Clause::GroupBy)?;
             if position.is_some_and(|position| !items[position - 1].value.is_table_column()) {
                 return Ok(true);
             }

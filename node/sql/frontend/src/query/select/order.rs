@@ -6,6 +6,7 @@ use node_sql_types::types::ColumnType;
 
 use super::{BoundSelectItem, SelectContext};
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
 use crate::expression::type_rules::is_enum_or_set;
 use crate::expression::typed_expr::TypedExpr;
@@ -130,7 +131,7 @@ impl Binder<'_> {
             return Ok(false);
         }
         for term in order_by {
-            let position = self.find_select_item_position(&term.expr, items, "order clause")?;
+            let position = self.find_select_item_position(&term.expr, items, Clause::OrderBy)?;
             if position.is_some_and(|position| items[position - 1].value.is_volatile()) {
                 return Ok(false);
             }
@@ -173,7 +174,7 @@ impl Binder<'_> {
                 _ => true,
             };
             let position = if alias_only {
-                self.find_select_item_position(&term.expr, items, "group statement")?
+                self.find_select_item_position(&term.expr, items, Clause::GroupBy)?
             } else {
                 None
             };
@@ -226,7 +227,7 @@ impl Binder<'_> {
         let mut terms = Vec::new();
         for (n, item) in order_by.iter().enumerate() {
             self.scope_mut().item_number = n + 1;
-            let position = self.find_select_item_position(&item.expr, items, "order clause")?;
+            let position = self.find_select_item_position(&item.expr, items, Clause::OrderBy)?;
             let value = match position {
                 Some(position) => items[position - 1].value.clone(),
                 None => self.bind_groupable_expr(&item.expr)?,

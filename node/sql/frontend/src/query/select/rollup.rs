@@ -6,10 +6,12 @@ use node_sql_types::types::{ColumnMeta, flags};
 
 use super::order::{order_clause, order_term};
 use super::{BoundQuery, SelectContext};
-use crate::binder::{Binder, RollupLevel};
+use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::expression::type_rules::{collate_clause, is_enum_or_set};
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::windows::find_window_function;
+use crate::mode::{BindMode, RollupLevel};
 use crate::sql::{Sql, sql};
 
 impl Binder<'_> {
@@ -83,7 +85,7 @@ impl Binder<'_> {
                 next - 1
             });
             let Some(column) = columns.iter().chain(&extra_sort_keys).nth(position) else {
-                return Err(SqlError::unknown_column(self.source_text(&item.expr), "order clause"));
+                return Err(SqlError::unknown_column(self.source_text(&item.expr), Clause::OrderBy));
             };
             order.push(order_term(&TypedExpr::derived_column(&alias, position, column), item));
         }
@@ -104,13 +106,13 @@ impl Binder<'_> {
         Ok(terms)
     }
 
-    /// Starts the ROLLUP level that groups by the first `grouped` terms. Returns the final sort keys: each
+    /// Returns the mode of the ROLLUP level that groups by the first `grouped` terms, and the final sort keys: each
     /// term, and whether it is rolled up.
-    pub(super) fn begin_rollup_level(
+    pub(super) fn plan_rollup_level(
         &mut self,
         select: &Select,
         grouped: usize,
-    ) -> SqlResult<Vec<(TypedExpr, bool)>> {
+    ) -> SqlResult<(BindMode, Vec<(TypedExpr, bool)>)> {
         let mut terms = self.resolve_rollup_terms(select)?;
         let rolled_up = terms.split_off(grouped);
         let grouped = terms.iter().map(|(expr, _)| expr.clone()).collect();
@@ -120,7 +122,7 @@ impl Binder<'_> {
             .collect();
         keys.extend(rolled_up.iter().map(|(_, value)| (TypedExpr::null(value.ty.clone()), true)));
         let rolled_up = rolled_up.into_iter().map(|(expr, value)| (expr, value.sql())).collect();
-        self.mode.rollup = Some(RollupLevel { rolled_up, grouped, depth: self.scopes.len() });
-        Ok(keys)
+        let level = RollupLevel { rolled_up, grouped, depth: self.scopes.len() };
+        Ok((BindMode { rollup: Some(level.into()), ..self.mode().clone() }, keys))
     }
 }

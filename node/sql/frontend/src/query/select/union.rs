@@ -7,6 +7,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, flags};
 use super::order::{direction, order_by_aggregate_error, order_clause, order_term};
 use super::{BoundQuery, SelectContext, SelectOptions};
 use crate::binder::Binder;
+use crate::clause::Clause;
 use crate::expression::aggregates::has_aggregate_or_window;
 use crate::expression::result_types::MAX_VARCHAR_COLUMN_CHARS;
 use crate::expression::type_rules::{TypeClass, as_query_column, collate_clause, type_class};
@@ -373,7 +374,7 @@ impl Binder<'_> {
         for item in &query.order_by {
             match &item.expr.kind {
                 ExprKind::Int(n) if position_of(item).is_none() => {
-                    return Err(SqlError::unknown_column(n.to_string(), "order clause"));
+                    return Err(SqlError::unknown_column(n.to_string(), Clause::OrderBy));
                 }
                 ExprKind::Column { qualifier, .. }
                     if !qualifier.is_empty() && !matches!(query.body, QueryBody::Select(_)) =>
@@ -400,7 +401,7 @@ impl Binder<'_> {
         }
         let alias = self.new_alias("u");
         let mut scope = Scope::new();
-        scope.clause = "order clause";
+        scope.clause = Clause::OrderBy;
         scope.push(ScopeTable::derived("", &alias, &columns));
         self.scopes.push(scope);
         let mut terms = Vec::new();
