@@ -96,6 +96,8 @@ pub struct GlobalVariables {
     /// The query log settings, cached because every statement reads them.
     pub logging: QueryLogSettings,
     multi_master: bool,
+    /// The default of `@@server_id`. Unlike the variable, it always differs between a cluster's instances.
+    pub instance_number: u32,
     /// Defaults that differ between instances, such as `server_id`.
     instance_defaults: VariableMap,
     ineffective_parameters: RwLock<BTreeMap<String, String>>,
@@ -143,6 +145,7 @@ impl GlobalVariables {
             cluster_row_locks: AtomicBool::new(false),
             logging: QueryLogSettings::default(),
             multi_master: info.multi_master,
+            instance_number: info.numeric_server_id,
             instance_defaults,
             ineffective_parameters: RwLock::default(),
             log_parameters: RwLock::default(),

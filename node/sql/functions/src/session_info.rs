@@ -1,8 +1,9 @@
 //! SQL functions for session information, user-level locks, random values and SLEEP.
 
 use std::cell::Cell;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::log_position::is_position_variable;
@@ -83,9 +84,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         bytes[8] = bytes[8] & 0x3f | 0x80;
         Ok(format_uuid(&bytes).into())
     }),
-    function("uuid_short() unsigned!, volatile, unsafe", |_, _| {
-        Ok((u64::from_be_bytes(random_bytes()?) >> 1).into())
-    }),
+    function("uuid_short() unsigned!, volatile, unsafe", uuid_short),
 ];
 
 /// Internal SQL functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
@@ -130,6 +129,17 @@ pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
         Ok(ctx.session.lock().user_variable(&args.text(0)?).cloned().map(to_sqlite_value).into())
     }),
 ];
+
+/// UUID_SHORT(). As in MySQL, the instance's number is in the top byte, and a counter starts at the time in seconds times
+/// 2^24. The time includes its fraction, because an instance can restart within a second.
+fn uuid_short(_: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    static COUNTER: LazyLock<AtomicU64> = LazyLock::new(|| {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        AtomicU64::new((now.as_secs() << 24) + (u64::from(now.subsec_nanos()) << 24) / 1_000_000_000)
+    });
+    let instance = u64::from(ctx.instance.variables.instance_number & 0xff) << 56;
+    Ok((instance + COUNTER.fetch_add(1, Ordering::Relaxed)).into())
+}
 
 fn random_bytes<const N: usize>() -> SqlResult<[u8; N]> {
     let mut bytes = [0; N];
