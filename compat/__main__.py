@@ -14,6 +14,7 @@ from pathlib import Path
 
 import gate
 import parts
+from comparison import NO_REFERENCE
 from explanations import explain, rules
 from page import put
 from report import Report
@@ -26,7 +27,9 @@ SAMPLE_SCRIPTS = r"^main/(func_|union|subselect\.|view\.|trigger\.)"
 # The kinds of difference that a busy host can cause, such as through a timeout or InnoDB's purge. They fail --check only
 # if a second run confirms them.
 LOAD_DEPENDENT = {
-    **dict.fromkeys(("statements", "random", "parameters", "cases", "tools", "go-sql-driver"), ""),
+    **dict.fromkeys(("random", "parameters"), f"^{NO_REFERENCE}$"),
+    # Other projects' scripts have results that depend on timing, but a lost connection to Borealis always counts.
+    **dict.fromkeys(("statements", "cases", "tools", "go-sql-driver"), "^(?!no answer$)"),
     **dict.fromkeys(("schedules", "cluster-schedules"), "^a wait or deadlock differs$"),
     "drivers": "^not one exception$",
 }
