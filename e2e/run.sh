@@ -235,6 +235,7 @@ wait_until() {
     [ "$SECONDS" -lt "$end" ] || {
       echo "timed out waiting until $what"
       k get auroraclusters,pods -o wide | grep -v Completed
+      k get pods --field-selector status.phase=Pending -o jsonpath='{range .items[*]}{.metadata.name}: {.status.conditions[*].message}{"\n"}{end}'
       k get events --field-selector type=Warning --sort-by .lastTimestamp | tail -n 8
       return 1
     }

@@ -109,7 +109,8 @@ up() {
   wait_for kubectl get --raw /readyz
   bg kcm "$K/kube-controller-manager" --kubeconfig=kcm.conf --service-account-private-key-file=pki/sa.key --root-ca-file=pki/ca.crt \
     --use-service-account-credentials --leader-elect=false --node-monitor-grace-period=8s --node-monitor-period=1s
-  bg sched "$K/kube-scheduler" --kubeconfig=sched.conf --leader-elect=false
+  # If the scheduler misses the event that makes a pod schedulable, it retries only after five minutes by default.
+  bg sched "$K/kube-scheduler" --kubeconfig=sched.conf --leader-elect=false --pod-max-in-unschedulable-pods-duration=5s
   for i in $(seq "$n"); do node "$i"; done
   for i in $(seq "$n"); do
     for j in $(seq "$n"); do [ "$i" = "$j" ] || ip -n "bnode$i" route replace "$(pods_of "$j")" via "${NET}1$j"; done
