@@ -219,6 +219,12 @@ class Checkout:
         return selected
 
 
+def make_environment() -> dict[str, str]:
+    """An inherited option of the Makefile, such as ONLY or SEED, would select only some of a target's tests."""
+    options = ["MAKEFLAGS", *re.findall(r"^(\w+) \?=", Path("Makefile").read_text(), re.MULTILINE)]
+    return {name: value for name, value in os.environ.items() if name not in options}
+
+
 def run_part(part: Part, seconds_left: float) -> bool | None:
     """Returns whether the part passed, or None if there was not enough time to find out."""
     limit = int(min(TIMEOUT_FACTOR * part.expected_seconds + INSTALL_SECONDS, seconds_left - GRACE_SECONDS))
@@ -228,9 +234,6 @@ def run_part(part: Part, seconds_left: float) -> bool | None:
     log.parent.mkdir(parents=True, exist_ok=True)
     print(f"=== part-{part.name}: make {part.make}", flush=True)
     command = [str(Path(__file__).with_name("stage.py")), f"part-{part.name}", str(limit), "make"]
-    # An inherited option of the Makefile, such as ONLY, would select only some of the part's tests.
-    options = ["MAKEFLAGS", *re.findall(r"^(\w+) \?=", Path("Makefile").read_text(), re.MULTILINE)]
-    environment = {name: value for name, value in os.environ.items() if name not in options}
     with log.open("w") as output:
         process = subprocess.Popen(
             [*command, *shlex.split(part.make)],
@@ -238,7 +241,7 @@ def run_part(part: Part, seconds_left: float) -> bool | None:
             stdout=output,
             stderr=output,
             # With CI set, a suite whose tools are missing fails instead of being skipped.
-            env=environment | {"CI": "true"},
+            env=make_environment() | {"CI": "true"},
         )
         try:
             code = process.wait()

@@ -3,7 +3,6 @@
 
 import argparse
 import itertools
-import os
 import re
 import secrets
 import shlex
@@ -11,6 +10,8 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+
+from parts import make_environment
 
 HERE = Path(__file__).resolve().parent
 # The arguments of make for one seed. Each test has a fixed size, so that a replay does the same work on any host.
@@ -42,14 +43,12 @@ LOG_LINES = 30
 def run(arguments: str) -> list[str]:
     """Runs one test, and returns a line of seeds.txt for each seed that failed."""
     command = [str(HERE / "stage.py"), arguments, str(TIMEOUT_SECONDS), "make", *shlex.split(arguments)]
-    # The variables of the calling make, such as ONLY, are not meant for the test.
-    environment = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "ONLY")}
     result = subprocess.run(
         command,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
-        env=environment,
+        env=make_environment(),
         text=True,
         errors="replace",
         check=False,
