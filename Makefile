@@ -23,6 +23,9 @@ $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use
 stage := .ci/stage.py
 # $(call build,DEFAULT_PROFILE) starts a Cargo command. With workspace-features, development builds share their dependencies.
 build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release,-p workspace-features)
+# $(call prebuilt,DEFAULT_PROFILE,BINARY...) fails if PREBUILT=1 is set and one of the binaries is missing.
+prebuilt = $(if $(PREBUILT),$(foreach file,$(addprefix $(TARGET)/$(or $(PROFILE),$(1))/,$(2)),$(if $(wildcard $(file)),,\
+  $(error PREBUILT=1 needs $(file), which does not exist. Put the binary there, or leave out PREBUILT=1 to build it))))
 tests := cargo test --workspace --quiet --no-fail-fast
 # The test targets come from the file names, so that no new one is left out. Those named `it` start servers.
 crates := $(wildcard */Cargo.toml node/*/Cargo.toml node/*/*/Cargo.toml)
@@ -40,12 +43,13 @@ simulation_tests := env MOMENTS=30 CUTS=20 LOCK_SEEDS=5 $(simulation_scenarios) 
 help: ## List the targets
 	@awk -F ':.*## ' '/^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-# PREBUILT=1 uses the binary that is already in the target directory.
+# PREBUILT=1 uses the binary that is already in the target directory, and needs no Rust.
 playground: playground-build ## Build borealis-node and run the cluster of MANIFEST until Ctrl-C; PROFILE=release builds for load tests
 	@$(TARGET)/$(or $(PROFILE),debug)/borealis-node playground up -f $(MANIFEST)
 
 playground-build:
-	@.ci/setup build
+	$(call prebuilt,debug,borealis-node)
+	@$(if $(PREBUILT),,.ci/setup build)
 	@$(if $(PREBUILT),true,$(call build,debug) -p node --bin borealis-node)
 
 # Building the image's binary on the host reuses the build of `make playground`, but needs Cargo and Debian's packages.
@@ -53,9 +57,10 @@ BUILDER ?= $(shell command -v cargo >/dev/null && [ -e /etc/debian_version ] && 
 kind_binary = $(if $(IMAGE),,$(if $(PREBUILT)$(filter host,$(BUILDER)),$(TARGET)/$(or $(PROFILE),debug)/borealis))
 kind: ## Create a three-zone kind cluster, install the operator and apply MANIFEST; PROFILE=release builds for load tests
 	$(if $(filter-out host container,$(BUILDER)),$(error BUILDER is "$(BUILDER)"; use host or container))
+	$(if $(IMAGE),,$(call prebuilt,debug,borealis))
 	@BINARY=$(kind_binary) examples/kind/kind.sh check
 	@$(if $(IMAGE)$(PREBUILT)$(filter release,$(PROFILE)),,echo "The first build takes about 12 minutes on two cores, and needs 4 GB of memory.")
-	@$(if $(kind_binary),.ci/setup image)
+	@$(if $(kind_binary),.ci/setup $(if $(PREBUILT),,build) image)
 	@$(if $(kind_binary),$(if $(PREBUILT),,$(call build,debug) -p packages --bins))
 	@BINARY=$(kind_binary) examples/kind/kind.sh up $(MANIFEST)
 
@@ -74,13 +79,15 @@ build: ## Build borealis-node and borealis-operator
 	$(call build,debug) -p node -p operator --bins
 
 image: ## Build a container image without Docker into target/image.tar; PROFILE=debug builds faster
-	@.ci/setup image
-	$(call build,release) -p packages --bins
+	$(call prebuilt,release,borealis)
+	@.ci/setup $(if $(PREBUILT),,build) image
+	$(if $(PREBUILT),,$(call build,release) -p packages --bins)
 	@packages/files.sh target/image $(TARGET)/$(or $(PROFILE),release)/borealis
 	@python3 packages/archive.py target/image target/image.tar $(or $(IMAGE),borealis:dev)
 
 packages: ## Build a .tar.gz, a .deb and their checksums into target/packages; PROFILE=debug builds faster
-	@.ci/setup build python3:python3
+	$(call prebuilt,release,borealis-node borealis-operator)
+	@.ci/setup $(if $(PREBUILT),,build) strip:binutils python3:python3
 	$(if $(PREBUILT),,$(call build,release) -p node -p operator --bins)
 	@packages/make.sh $(TARGET)/$(or $(PROFILE),release) target/packages
 

@@ -5,6 +5,7 @@ usage: licenses.py > THIRD-PARTY-LICENSES
 
 import json
 import re
+import shutil
 import subprocess
 import sys
 from collections import defaultdict
@@ -14,6 +15,10 @@ from typing import Any
 ROOT = Path(__file__).resolve().parent.parent
 RELEASED_PACKAGES = ("node", "operator")
 LICENSE_FILE = re.compile(r"licen[cs]e|copying|copyright|notice|unlicense", re.IGNORECASE)
+WITHOUT_CARGO = (
+    "The licence texts of the Rust dependencies are missing, because Cargo was not installed when this was packaged. "
+    "Do not distribute this image or package. Build it on a host with Rust for that."
+)
 
 
 def dependencies() -> list[dict[str, Any]]:
@@ -36,6 +41,11 @@ def dependencies() -> list[dict[str, Any]]:
 
 
 def main() -> None:
+    # PREBUILT=1 needs no Rust, but only Cargo can fetch the texts.
+    if not shutil.which("cargo"):
+        print(WITHOUT_CARGO)
+        print(f"warning: {WITHOUT_CARGO}", file=sys.stderr)
+        return
     users: dict[str, list[str]] = defaultdict(list)
     print("Borealis links the following Rust packages. Their licence texts follow the list.\n")
     for package in dependencies():

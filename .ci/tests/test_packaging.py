@@ -1,0 +1,83 @@
+"""Tests of the build on a host without Rust, on another system than Linux, or with little memory."""
+
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+GIB = 1 << 30
+
+
+class HostWithoutRust(unittest.TestCase):
+    """A host whose PATH has only the tools that `make` needs. It cannot install packages."""
+
+    def setUp(self) -> None:
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.root / "bin").mkdir()
+        for tool in ("make", "bash", "env", "grep", "tr", "awk", "cat", "uname"):
+            path = shutil.which(tool)
+            assert path, f"{tool} is not installed"
+            (self.root / "bin" / tool).symlink_to(path)
+
+    def write(self, name: str, text: str) -> None:
+        path = self.root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)
+        path.write_text(text)
+
+    def write_script(self, name: str, command: str = "") -> None:
+        self.write(name, f"#!/bin/sh\n{command}\n")
+        (self.root / name).chmod(0o755)
+
+    def run_command(self, *command: str) -> subprocess.CompletedProcess[str]:
+        environment = {"PATH": f"{self.root}/bin", "HOME": str(self.root), "CARGO_TARGET_DIR": str(self.root)}
+        return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+
+    def test_a_prebuilt_playground_starts(self) -> None:
+        self.write_script("debug/borealis-node", 'echo "$@"')
+        result = self.run_command("make", "playground", "PREBUILT=1")
+        assert (result.stdout, result.stderr) == ("playground up -f examples/single-master.yaml\n", "")
+
+    def test_a_missing_prebuilt_binary_is_named(self) -> None:
+        binaries = {
+            "playground": "debug/borealis-node",
+            "kind": "debug/borealis",
+            "image": "release/borealis",
+            "packages": "release/borealis-node",
+        }
+        for target, binary in binaries.items():
+            with self.subTest(target):
+                result = self.run_command("make", target, "PREBUILT=1")
+                assert result.returncode == 2
+                assert f"PREBUILT=1 needs {self.root}/{binary}," in result.stderr
+
+    def test_only_a_build_needs_rust(self) -> None:
+        for tool in ("cc", "mysql", "python3", "busybox", "zstd", "strip"):
+            self.write_script(f"bin/{tool}")
+        assert self.run_command(".ci/setup", "image").returncode == 0
+        assert "Rust is missing" in self.run_command(".ci/setup", "build", "image").stderr
+
+    def test_the_licence_file_says_that_it_is_incomplete(self) -> None:
+        result = self.run_command(sys.executable, "packages/licenses.py")
+        assert result.returncode == 0
+        assert "Do not distribute" in result.stdout
+        assert "Do not distribute" in result.stderr
+
+    def test_a_build_on_macos_points_to_the_container(self) -> None:
+        self.write_script("bin/uname", "echo Darwin")
+        result = self.run_command("make", "playground")
+        assert result.returncode == 2
+        assert "docs/getting-started/container.md" in result.stderr
+
+    def test_build_jobs_fit_the_memory_and_the_cores(self) -> None:
+        self.write_script("bin/nproc", "echo 12")
+        cases = [(1, "max", 1), (3.5, "max", 2), (8, "max", 4), (64, "max", 12), (64, str(4 * GIB), 2)]
+        for available_gib, limit, jobs in cases:
+            with self.subTest(available_gib=available_gib, limit=limit):
+                self.write("proc/meminfo", f"MemAvailable: {int(available_gib * GIB) // 1024} kB\n")
+                self.write("sys/fs/cgroup/memory.max", f"{limit}\n")
+                result = self.run_command("packages/build_jobs.sh", str(self.root))
+                assert (result.stdout, result.stderr) == (f"{jobs}\n", "")
