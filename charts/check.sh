@@ -134,5 +134,7 @@ check "four storage nodes are refused" refused render shop "$cluster" --set stor
 check "tier 16 is refused" refused render shop "$cluster" --set promotionTiers.shop-1=16
 # shellcheck source=charts/tests/monitoring.sh
 . "$charts/tests/monitoring.sh"
+# shellcheck source=charts/tests/addresses.sh
+. "$charts/tests/addresses.sh"
 echo "$passed passed, $failed failed"
 [ "$failed" = 0 ]

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the manual into target/book. Fails if SUMMARY.md lists a page that does not exist, or omits one that does.
 # mdBook reads a copy of docs/, so that Mermaid's scripts and the rewritten links stay out of the repository.
+# Links to source files lead into this checkout. To host the manual, set SOURCE_URL to the address of those files.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(.ci/conda mdbook mdbook=0.5 mdbook-mermaid=0.17)
@@ -11,7 +12,7 @@ command -v mdbook-mermaid >/dev/null || {
 }
 target=${CARGO_TARGET_DIR:-target}
 copy=$target/book-source
-repository=$(sed -n 's/^git-repository-url = "\(.*\)"$/\1/p' book.toml)
+source_url=${SOURCE_URL:-file://${PWD// /%20}}
 
 rm -rf "$copy"
 mkdir -p "$copy"
@@ -25,11 +26,11 @@ while read -r page; do
     echo "docs/$page is not in the table of contents. Add it to docs/SUMMARY.md." >&2
     unlisted=1
   }
-  # Links to files outside the book, and to SUMMARY.md, go to the repository. mdBook renames README.md to index.html.
+  # Links to files outside the book, and to SUMMARY.md, go to the source files. mdBook renames README.md to index.html.
   slashes=${page//[^\/]/}
   sed -E \
-    -e "s|\]\((\.\./){$((${#slashes} + 1))}|]($repository/blob/main/|g" \
-    -e "s|\]\((\.\./)*SUMMARY\.md|]($repository/blob/main/docs/SUMMARY.md|g" \
+    -e "s|\]\((\.\./){$((${#slashes} + 1))}|]($source_url/|g" \
+    -e "s|\]\((\.\./)*SUMMARY\.md|]($source_url/docs/SUMMARY.md|g" \
     -e 's|\]\(([^):]*)README\.md|](\1index.html|g' \
     "docs/$page" >"$copy/docs/$page"
 done < <(find docs -name '*.md' | cut -d / -f 2-)

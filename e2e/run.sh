@@ -498,7 +498,7 @@ manifests() {
 releases() { # of the operator's chart: what the API server and Helm say to a second one
   local definition=auroraclusters.borealis.dev
   second() { # namespace [arguments]
-    "$helm" install second "$root/charts/borealis-operator" -n "$1" --dry-run=server "${@:2}" >/dev/null
+    "$helm" install second "$root/charts/borealis-operator" -n "$1" --dry-run=server --set image.repository="${image%:*}" "${@:2}" >/dev/null
   }
   refused_with() {
     local said

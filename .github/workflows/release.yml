@@ -15,9 +15,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: check
-        name: Check that the tag, Cargo.toml, the charts and the changelog agree
+        name: Check that the tag, this repository, Cargo.toml, the charts and the changelog agree
         run: |
           packages/version.sh "${GITHUB_REF_NAME#v}"
+          grep -qxF "repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"" Cargo.toml \
+            || { echo "Set repository in Cargo.toml to $GITHUB_SERVER_URL/$GITHUB_REPOSITORY" >&2; exit 1; }
           printf '%s\n' "version=${GITHUB_REF_NAME#v}" "image=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
   ci:
     needs: version
@@ -62,8 +64,7 @@ jobs:
         with: {pattern: "packages-*", path: release, merge-multiple: true}
       - name: Package the CRDs and the charts, with this repository's image as the default
         run: |
-          sed -i "s|^  repository: .*|  repository: $IMAGE|" charts/borealis-operator/values.yaml
-          helm package charts/borealis-operator charts/aurora-cluster --destination release
+          packages/charts.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$IMAGE" release
           awk 'FNR == 1 { print "---" } 1' crds/yaml/*.yaml >release/borealis-crds.yaml
       - name: Publish the image, then the release
         run: |

@@ -5,8 +5,6 @@ type: application
 version: 0.3.0
 appVersion: 0.3.0
 kubeVersion: ">=1.29.0-0"
-home: https://github.com/borealis-db/borealis
-sources: [https://github.com/borealis-db/borealis]
 keywords: [mysql, aurora, database]
 annotations:
   artifacthub.io/category: database

@@ -3,8 +3,9 @@
 replicas: 2
 # Container image of the operator. New clusters use the same image by default.
 image:
-  # Repository of the image, which contains both borealis-operator and borealis-node.
-  repository: ghcr.io/borealis-db/borealis
+  # Repository of the image, which contains both borealis-operator and borealis-node. Required, because no image is
+  # published. Example: registry.example.com/borealis
+  repository: ""
   # Tag of the image. Defaults to the chart's appVersion.
   tag: ""
   # Image pull policy of the operator's pods and the clusters' pods: Always, IfNotPresent or Never.

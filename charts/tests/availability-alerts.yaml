@@ -17,7 +17,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Cluster prod/shop cannot commit writes, because it has lost its storage quorum.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisquorumlost
+              runbook: docs/troubleshooting.md#borealisquorumlost
       - {eval_time: 6m, alertname: BorealisQuorumLost, exp_alerts: []}
   - name: BorealisQuorumLost fires without the operator once no instance reaches a quorum
     interval: 1m
@@ -38,7 +38,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Cluster prod/shop cannot commit writes, because it has lost its storage quorum.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisquorumlost
+              runbook: docs/troubleshooting.md#borealisquorumlost
   - name: BorealisQuorumLost ignores a hibernated cluster, but not its neighbour
     interval: 1m
     input_series:
@@ -61,7 +61,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Cluster prod/shop cannot commit writes, because it has lost its storage quorum.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisquorumlost
+              runbook: docs/troubleshooting.md#borealisquorumlost
   - name: BorealisNoWriter ignores a short failover and fires for a long one
     interval: 1m
     input_series:
@@ -76,7 +76,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: No instance of cluster prod/shop accepts writes.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisnowriter
+              runbook: docs/troubleshooting.md#borealisnowriter
   - name: BorealisNoWriter fires without the operator
     interval: 1m
     input_series:
@@ -92,7 +92,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: No instance of cluster prod/shop accepts writes.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisnowriter
+              runbook: docs/troubleshooting.md#borealisnowriter
   - name: BorealisNoWriter leaves a lost quorum to its own alert
     interval: 1m
     input_series:
@@ -121,7 +121,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: A storage node of cluster prod/shop is unavailable.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisstoragedegraded
+              runbook: docs/troubleshooting.md#borealisstoragedegraded
   - name: BorealisInstancesUnavailable fires after ten minutes, unless the cluster is hibernated
     interval: 1m
     input_series:
@@ -143,7 +143,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: An instance of cluster prod/shop is not ready.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisinstancesunavailable
+              runbook: docs/troubleshooting.md#borealisinstancesunavailable
   - name: BorealisClusterStuck fires for Creating, but not for Hibernated
     interval: 1m
     input_series:
@@ -159,7 +159,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, phase: Creating}
             exp_annotations:
               summary: Cluster prod/shop has been in the phase Creating for 30 minutes.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisclusterstuck
+              runbook: docs/troubleshooting.md#borealisclusterstuck
   - name: BorealisUpdateBlocked fires for refused parameters, but not for a rolling update
     interval: 1m
     input_series:
@@ -175,7 +175,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, reason: ParametersRefused}
             exp_annotations:
               summary: A change to cluster prod/shop cannot be applied (ParametersRefused).
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisupdateblocked
+              runbook: docs/troubleshooting.md#borealisupdateblocked
   - name: BorealisUnplannedFailover fires for ten minutes after a crash, but not after a switchover
     interval: 1m
     input_series:
@@ -191,7 +191,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: The writer of cluster prod/shop failed unexpectedly and was replaced.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisunplannedfailover
+              runbook: docs/troubleshooting.md#borealisunplannedfailover
       - {eval_time: 12m, alertname: BorealisUnplannedFailover, exp_alerts: []}
   - name: A paused cluster raises no alert about its instances
     interval: 1m

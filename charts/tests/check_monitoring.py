@@ -9,7 +9,6 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 MONITORING = ROOT / "charts/borealis-operator/monitoring"
-TROUBLESHOOTING_URL = "https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md"
 
 
 def alert_problems(rules: str) -> Iterator[str]:
@@ -22,8 +21,8 @@ def alert_problems(rules: str) -> Iterator[str]:
     if not alerts:
         yield "alerts.yaml has no alerts"
     for name, rule in alerts.items():
-        if f"runbook_url: {TROUBLESHOOTING_URL}#{name.lower()}\n" not in rule:
-            yield f"the runbook_url of {name} does not link to its section"
+        if f"runbook: docs/troubleshooting.md#{name.lower()}\n" not in rule:
+            yield f"the runbook of {name} does not name its section"
         if not re.search(rf"alertname: {name}\s+exp_alerts:\s+- exp_labels", tests):
             yield f"{name} has no test in which it fires"
         if not re.search(rf"alertname: {name},?\s+exp_alerts: \[\]", tests):

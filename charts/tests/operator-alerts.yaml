@@ -16,7 +16,7 @@ tests:
           - exp_labels: {severity: critical, namespace: borealis-system}
             exp_annotations:
               summary: No Borealis operator is reconciling clusters, or Prometheus does not scrape the operator.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisoperatorhasnoleader
+              runbook: docs/troubleshooting.md#borealisoperatorhasnoleader
   - name: BorealisOperatorHasNoLeader fires if no replica is scraped
     interval: 1m
     input_series:
@@ -30,7 +30,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: No Borealis operator is reconciling clusters, or Prometheus does not scrape the operator.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisoperatorhasnoleader
+              runbook: docs/troubleshooting.md#borealisoperatorhasnoleader
   - name: BorealisReconcileFailing fires for repeated failures, but not for a single one
     interval: 1m
     input_series:
@@ -44,7 +44,7 @@ tests:
           - exp_labels: {severity: warning, namespace: borealis-system}
             exp_annotations:
               summary: The Borealis operator in the namespace borealis-system keeps failing to reconcile a cluster.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisreconcilefailing
+              runbook: docs/troubleshooting.md#borealisreconcilefailing
   - name: BorealisMetricsMissing fires only for a ready cluster without node metrics
     interval: 1m
     input_series:
@@ -64,4 +64,4 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Prometheus does not scrape the pods of cluster prod/shop, so most alerts cannot fire for it.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealismetricsmissing
+              runbook: docs/troubleshooting.md#borealismetricsmissing

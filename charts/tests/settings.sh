@@ -54,5 +54,5 @@ check "auto-pause is passed on" holds "after: 5m" with_values "$cluster" "autoPa
 check "auto-pause is refused together with a NetworkPolicy" prints "cannot be combined" \
   with_values "$cluster" "{autoPause: {after: 5m}, networkPolicy: {enabled: true}}"
 check "an uninstall resumes the clusters of the watched namespace" holds 'args: [--namespace, "shop"]' \
-  render borealis "$operator" --api-versions batch/v1/Job --set watchNamespace=shop
+  render borealis "$operator" --api-versions batch/v1/Job --set watchNamespace=shop,image.repository=localhost/borealis
 check "helm template leaves the uninstall hook out" refused holds prepare-uninstall render borealis "$operator"

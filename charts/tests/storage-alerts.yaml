@@ -20,7 +20,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-storage-0}
             exp_annotations:
               summary: The volume of prod/shop-storage-0 has less than 20% free space.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdiskspacelow
+              runbook: docs/troubleshooting.md#borealisdiskspacelow
   - name: BorealisDiskFull fires below 5%
     interval: 1m
     input_series:
@@ -36,7 +36,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop, pod: shop-storage-0}
             exp_annotations:
               summary: The volume of prod/shop-storage-0 is full or has less than 5% free space.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdiskfull
+              runbook: docs/troubleshooting.md#borealisdiskfull
   - name: BorealisDiskFull fires if a storage node waits for disk space
     interval: 1m
     input_series:
@@ -50,7 +50,7 @@ tests:
           - exp_labels: {severity: critical, namespace: prod, aurora_cluster: shop, pod: shop-storage-0}
             exp_annotations:
               summary: The volume of prod/shop-storage-0 is full or has less than 5% free space.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdiskfull
+              runbook: docs/troubleshooting.md#borealisdiskfull
   - name: BorealisDataDamaged fires for an hour after each kind of damage
     interval: 1m
     input_series:
@@ -68,15 +68,15 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-storage-0}
             exp_annotations:
               summary: Storage node prod/shop-storage-0 found damaged data on its disk.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdatadamaged
+              runbook: docs/troubleshooting.md#borealisdatadamaged
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-storage-1}
             exp_annotations:
               summary: Storage node prod/shop-storage-1 found damaged data on its disk.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdatadamaged
+              runbook: docs/troubleshooting.md#borealisdatadamaged
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-storage-2}
             exp_annotations:
               summary: Storage node prod/shop-storage-2 found damaged data on its disk.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdatadamaged
+              runbook: docs/troubleshooting.md#borealisdatadamaged
       - {eval_time: 70m, alertname: BorealisDataDamaged, exp_alerts: []}
   - name: BorealisArchiveBehind fires if the latest restorable time stops
     interval: 1m
@@ -93,7 +93,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Recent writes to cluster prod/shop are not being archived.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisarchivebehind
+              runbook: docs/troubleshooting.md#borealisarchivebehind
   - name: BorealisArchiveBehind fires if the archive is down, unless the cluster is hibernated
     interval: 1m
     input_series:
@@ -111,7 +111,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Recent writes to cluster prod/shop are not being archived.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisarchivebehind
+              runbook: docs/troubleshooting.md#borealisarchivebehind
   - name: BorealisBackupBehind fires if the backup stops, unless the cluster is hibernated
     interval: 1m
     input_series:
@@ -131,7 +131,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Recent writes to cluster prod/shop are not in its backup in object storage.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisbackupbehind
+              runbook: docs/troubleshooting.md#borealisbackupbehind
   - name: BorealisBackupBehind fires if no upload has ever succeeded
     interval: 1m
     input_series:
@@ -147,7 +147,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: Recent writes to cluster prod/shop are not in its backup in object storage.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisbackupbehind
+              runbook: docs/troubleshooting.md#borealisbackupbehind
   - name: BorealisSnapshotsFailing fires after 30 minutes, also if the reason changes
     interval: 1m
     input_series:
@@ -165,4 +165,4 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: A requested or scheduled snapshot of cluster prod/shop is overdue.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealissnapshotsfailing
+              runbook: docs/troubleshooting.md#borealissnapshotsfailing

@@ -20,7 +20,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-0}
             exp_annotations:
               summary: Instance prod/shop-0 uses more than 80% of max_connections.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisconnectionsnearlimit
+              runbook: docs/troubleshooting.md#borealisconnectionsnearlimit
   - name: BorealisConnectionsRejected fires for new rejections only
     interval: 1m
     input_series:
@@ -34,7 +34,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-0}
             exp_annotations:
               summary: Instance prod/shop-0 rejected connections because it reached max_connections.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisconnectionsrejected
+              runbook: docs/troubleshooting.md#borealisconnectionsrejected
       - {eval_time: 12m, alertname: BorealisConnectionsRejected, exp_alerts: []}
   - name: BorealisStatementErrors fires at 10%, but not at 1% or on an almost idle cluster
     interval: 1m
@@ -61,7 +61,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: More than 5% of the statements on cluster prod/shop fail.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisstatementerrors
+              runbook: docs/troubleshooting.md#borealisstatementerrors
   - name: BorealisSlowCommits fires if a tenth of the commits is slow
     interval: 1m
     input_series:
@@ -85,7 +85,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop}
             exp_annotations:
               summary: More than 1% of the commits on cluster prod/shop take longer than 500 ms.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisslowcommits
+              runbook: docs/troubleshooting.md#borealisslowcommits
   - name: BorealisLongLockWaits fires for long waits, but not for many short ones or for none
     interval: 1m
     input_series:
@@ -109,7 +109,7 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-0}
             exp_annotations:
               summary: The average wait for a row lock on instance prod/shop-0 is longer than one second.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealislonglockwaits
+              runbook: docs/troubleshooting.md#borealislonglockwaits
   - name: BorealisReplicationLag fires for lasting lag, but not for a spike
     interval: 1m
     input_series:
@@ -125,4 +125,4 @@ tests:
           - exp_labels: {severity: warning, namespace: prod, aurora_cluster: shop, pod: shop-1}
             exp_annotations:
               summary: Replica prod/shop-1 is more than one second behind the writer.
-              runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisreplicationlag
+              runbook: docs/troubleshooting.md#borealisreplicationlag

@@ -20,7 +20,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} cannot commit writes, because it has lost its storage quorum.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisquorumlost
+          runbook: docs/troubleshooting.md#borealisquorumlost
       - alert: BorealisNoWriter
         expr: |
           (
@@ -32,7 +32,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No instance of cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} accepts writes.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisnowriter
+          runbook: docs/troubleshooting.md#borealisnowriter
       - alert: BorealisStorageDegraded
         expr: |
           max by (namespace, aurora_cluster) (borealis_operator_cluster_storage_nodes_voting)
@@ -42,7 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A storage node of cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} is unavailable.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisstoragedegraded
+          runbook: docs/troubleshooting.md#borealisstoragedegraded
       - alert: BorealisInstancesUnavailable
         expr: |
           max by (namespace, aurora_cluster) (borealis_operator_cluster_instances_ready)
@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An instance of cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} is not ready.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisinstancesunavailable
+          runbook: docs/troubleshooting.md#borealisinstancesunavailable
       - alert: BorealisClusterStuck
         expr: |
           max by (namespace, aurora_cluster, phase) (
@@ -62,7 +62,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} has been in the phase {{ $labels.phase }} for 30 minutes.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisclusterstuck
+          runbook: docs/troubleshooting.md#borealisclusterstuck
       - alert: BorealisUpdateBlocked
         expr: |
           max by (namespace, aurora_cluster, reason) (
@@ -72,7 +72,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A change to cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} cannot be applied ({{ $labels.reason }}).
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisupdateblocked
+          runbook: docs/troubleshooting.md#borealisupdateblocked
       - alert: BorealisUnplannedFailover
         expr: |
           time() - max by (namespace, aurora_cluster) (
@@ -81,7 +81,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The writer of cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} failed unexpectedly and was replaced.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisunplannedfailover
+          runbook: docs/troubleshooting.md#borealisunplannedfailover
   - name: borealis-workload
     rules:
       - alert: BorealisConnectionsNearLimit
@@ -91,14 +91,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Instance {{ $labels.namespace }}/{{ $labels.pod }} uses more than 80% of max_connections.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisconnectionsnearlimit
+          runbook: docs/troubleshooting.md#borealisconnectionsnearlimit
       - alert: BorealisConnectionsRejected
         expr: |
           sum by (namespace, aurora_cluster, pod) (increase(borealis_node_connections_rejected_total[5m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Instance {{ $labels.namespace }}/{{ $labels.pod }} rejected connections because it reached max_connections.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisconnectionsrejected
+          runbook: docs/troubleshooting.md#borealisconnectionsrejected
       - alert: BorealisStatementErrors
         expr: |
           sum by (namespace, aurora_cluster) (rate(borealis_node_statement_errors_total[5m]))
@@ -108,7 +108,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: More than 5% of the statements on cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} fail.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisstatementerrors
+          runbook: docs/troubleshooting.md#borealisstatementerrors
       - alert: BorealisSlowCommits
         expr: |
           histogram_quantile(
@@ -119,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: More than 1% of the commits on cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} take longer than 500 ms.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisslowcommits
+          runbook: docs/troubleshooting.md#borealisslowcommits
       - alert: BorealisLongLockWaits
         expr: |
           sum by (namespace, aurora_cluster, pod) (rate(borealis_node_lock_wait_seconds_total[5m]))
@@ -128,7 +128,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The average wait for a row lock on instance {{ $labels.namespace }}/{{ $labels.pod }} is longer than one second.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealislonglockwaits
+          runbook: docs/troubleshooting.md#borealislonglockwaits
       - alert: BorealisReplicationLag
         expr: |
           max by (namespace, aurora_cluster, pod) (borealis_node_replica_lag_seconds) > 1
@@ -136,7 +136,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} is more than one second behind the writer.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisreplicationlag
+          runbook: docs/troubleshooting.md#borealisreplicationlag
   - name: borealis-storage
     rules:
       - alert: BorealisDiskSpaceLow
@@ -146,7 +146,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} has less than 20% free space.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdiskspacelow
+          runbook: docs/troubleshooting.md#borealisdiskspacelow
       - alert: BorealisDiskFull
         expr: |
           max by (namespace, aurora_cluster, pod) (borealis_node_disk_available_bytes / borealis_node_disk_size_bytes) < 0.05
@@ -155,7 +155,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full or has less than 5% free space.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdiskfull
+          runbook: docs/troubleshooting.md#borealisdiskfull
       - alert: BorealisDataDamaged
         expr: |
           sum by (namespace, aurora_cluster, pod) (
@@ -166,7 +166,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Storage node {{ $labels.namespace }}/{{ $labels.pod }} found damaged data on its disk.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisdatadamaged
+          runbook: docs/troubleshooting.md#borealisdatadamaged
       - alert: BorealisArchiveBehind
         expr: |
           (
@@ -178,7 +178,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Recent writes to cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} are not being archived.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisarchivebehind
+          runbook: docs/troubleshooting.md#borealisarchivebehind
       - alert: BorealisBackupBehind
         expr: |
           (
@@ -190,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Recent writes to cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} are not in its backup in object storage.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisbackupbehind
+          runbook: docs/troubleshooting.md#borealisbackupbehind
       - alert: BorealisSnapshotsFailing
         expr: |
           max by (namespace, aurora_cluster) (borealis_operator_cluster_condition{type="Snapshots"}) == 0
@@ -199,7 +199,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A requested or scheduled snapshot of cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }} is overdue.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealissnapshotsfailing
+          runbook: docs/troubleshooting.md#borealissnapshotsfailing
   - name: borealis-operator
     rules:
       - alert: BorealisOperatorHasNoLeader
@@ -209,7 +209,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No Borealis operator is reconciling clusters, or Prometheus does not scrape the operator.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisoperatorhasnoleader
+          runbook: docs/troubleshooting.md#borealisoperatorhasnoleader
       - alert: BorealisReconcileFailing
         expr: |
           sum by (namespace) (increase(borealis_operator_reconcile_failures_total[5m])) > 0
@@ -217,7 +217,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The Borealis operator in the namespace {{ $labels.namespace }} keeps failing to reconcile a cluster.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisreconcilefailing
+          runbook: docs/troubleshooting.md#borealisreconcilefailing
       - alert: BorealisMetricsMissing
         expr: |
           max by (namespace, aurora_cluster) (borealis_operator_cluster_ready) == 1
@@ -226,4 +226,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Prometheus does not scrape the pods of cluster {{ $labels.namespace }}/{{ $labels.aurora_cluster }}, so most alerts cannot fire for it.
-          runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealismetricsmissing
+          runbook: docs/troubleshooting.md#borealismetricsmissing

@@ -21,10 +21,6 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- else }}{{ .Values.serviceAccount.name | default "default" }}{{ end }}
 {{- end }}
 
-{{- define "operator.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-{{- end }}
-
 {{- /* Values that were added after the first release repeat their defaults here, because `helm upgrade --reuse-values`
 renders with only the values of the installed release. */}}
 {{- define "operator.console" -}}

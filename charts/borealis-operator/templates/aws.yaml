@@ -38,7 +38,7 @@ spec:
       containers:
         - name: aws
           image: {{ include "operator.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          imagePullPolicy: {{ include "operator.imagePullPolicy" . }}
           command: [borealis-operator, aws]
           env:
             - {name: BOREALIS_AWS_NAMESPACE, value: {{ $clusters | quote }}}

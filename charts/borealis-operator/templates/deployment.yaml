@@ -29,7 +29,7 @@ spec:
       containers:
         - name: operator
           image: {{ include "operator.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          imagePullPolicy: {{ include "operator.imagePullPolicy" . }}
           command: [borealis-operator, run]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -75,6 +75,7 @@ spec:
 {{- $alerts := list }}
 {{- range .rules }}
 {{- $names = append $names .alert }}
+{{- if $.Chart.Home }}{{ $_ := set .annotations "runbook_url" (printf "%s/blob/main/%s" $.Chart.Home .annotations.runbook) }}{{ end }}
 {{- if not (has .alert ($rule.disabledAlerts | default list)) }}{{ $alerts = append $alerts . }}{{ end }}
 {{- end }}
 {{- if $alerts }}{{ $groups = append $groups (dict "name" .name "rules" $alerts) }}{{ end }}

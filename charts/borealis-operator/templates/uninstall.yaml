@@ -34,7 +34,7 @@ spec:
       containers:
         - name: resume-clusters
           image: {{ include "operator.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          imagePullPolicy: {{ include "operator.imagePullPolicy" . }}
           command: [borealis-operator, prepare-uninstall]
           {{- with .Values.watchNamespace }}
           args: [--namespace, {{ . | quote }}]
