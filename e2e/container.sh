@@ -3,7 +3,7 @@
 # The image in the place of mysql:8.0, by clients that were written for that. Ends with `N passed, N failed`.
 #
 # IMAGE names one that is there; otherwise one is made of the programs in ${CARGO_TARGET_DIR:-target}/debug, without Docker.
-# --no-libraries leaves out Compose and Testcontainers, which must be downloaded.
+# --no-libraries leaves out Compose, Testcontainers and the example's Python packages, which must be downloaded.
 # It runs on Docker, or as root on podman, which is installed where neither is there.
 set -uo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -16,6 +16,8 @@ name=borealis-container-test-$$
 . "$root/e2e/skip.sh"
 # shellcheck source=e2e/containers/mysql_image.sh
 . "$tests/mysql_image.sh"
+# shellcheck source=e2e/containers/application_image.sh
+. "$tests/application_image.sh"
 
 cleanup() {
   [ -z "$heart" ] || kill "$heart" 2>/dev/null
@@ -215,7 +217,7 @@ finds_a_bug() {
 expect "the first query is answered" first_answer
 mkdir -p "$libraries"
 declare -A getting
-users=(compose python node go java)
+users=(checkout compose python node go java)
 [ "${1:-}" != --no-libraries ] || users=()
 for who in "${users[@]}"; do
   "get_$who" >"$work/$who.log" 2>&1 &
@@ -229,6 +231,7 @@ expect "a read-only container of another user" hardened
 expect "an idle container pauses, stays healthy, and resumes for a client of the socket" pauses_and_resumes
 expect "a service of a job in GitHub Actions" service_of_a_job
 check_mysql_image_behavior
+written_for_mysql checkout "playground test runs in an application's image"
 written_for_mysql compose "a compose file with a writer's URL and a reader's"
 written_for_mysql python "Testcontainers for Python"
 written_for_mysql node "Testcontainers for Node.js" node npm

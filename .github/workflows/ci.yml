@@ -62,6 +62,10 @@ jobs:
         with: {persist-credentials: false}
       - run: docker build --tag borealis:ci .
       - run: .ci/setup e2e && IMAGE=borealis:ci e2e/container.sh
+      - name: Test the example on the real Python image
+        run: |
+          docker build --build-arg BOREALIS_IMAGE=borealis:ci --tag checkout-tests --file examples/checkout/Dockerfile examples
+          docker run --rm checkout-tests borealis-node playground test --init schema.sql -- python corrected.py
   kind:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
