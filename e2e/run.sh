@@ -676,6 +676,8 @@ faults() {
 . "$here/policy.sh"
 # shellcheck source=e2e/monitoring.sh
 . "$here/monitoring.sh"
+# shellcheck source=e2e/application.sh
+. "$here/application.sh"
 
 find_kubernetes
 load_images
