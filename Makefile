@@ -19,6 +19,7 @@ PARTS ?=
 COUNT ?=
 MINUTES ?=
 PROFILE ?=
+PAGE ?=
 $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
 stage := .ci/stage.py
 # $(call build,DEFAULT_PROFILE) starts a Cargo command. With workspace-features, development builds share their dependencies.
@@ -319,7 +320,7 @@ e2e: kubernetes-tools ## Test the operator on the cluster of KUBECONFIG, on kind
 e2e-versions: kubernetes-tools ## Run the kind quickstart and a smoke test on older Kubernetes versions and on IPv6; needs root
 	@e2e/run.sh versions
 
-quickstart-test: workspace ## Run the kind quickstart as it is written, on kind or (as root) on e2e/cluster
+quickstart-test: workspace ## Run the kind quickstart, or PAGE, as it is written, on kind or (as root) on e2e/cluster
 	@.ci/setup e2e image
 	@$(stage) $@ 1800 e2e/quickstart.sh
 

@@ -45,7 +45,11 @@ MASKS = [
     (r"\b\d+(\.\d+)? (ms|s)\b", "DURATION"),
     (r"\d+ http://", "PID http://"),
     (r"http://127\.0\.0\.1:\d+", "URL"),
-    (r"Acknowledged rows: [1-9]\d*", "Acknowledged rows: COUNT"),
+    (r"Acknowledged (rows|orders): [1-9]\d*", r"Acknowledged \1: COUNT"),
+    # The log of examples/order-service.
+    (r"^\d\d:\d\d:\d\d |, \d+ retried", ""),
+    (r"\b[1-9]\d* (orders on|FAILED)", r"COUNT \1"),
+    (r"\(error \d+( \d+)*\)", "(error CODE)"),
     (r"borealis_watch_\w+", "borealis_watch_ID"),
     # The client gets 2006 or 2013, depending on whether it was sending or receiving.
     (r"Error 20(06|13)\b", "Error CONNECTION_LOST"),

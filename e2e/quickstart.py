@@ -1,7 +1,8 @@
-"""usage: quickstart.py TARGET_DIRECTORY
+"""usage: quickstart.py TARGET_DIRECTORY PAGE
 
-Runs docs/getting-started/kind.md as it is written; see docs.py. Before the page's last block deletes the kind cluster,
-checks that the endpoints on the host have followed the failovers, and that recovery does not wait for the DNS cache.
+Runs a page that uses `make kind` as it is written; see docs.py. The page's last block must delete the kind cluster.
+For the quickstart, first checks that the endpoints on the host have followed the failovers, and that recovery does not
+wait for the DNS cache.
 """
 
 import os
@@ -16,7 +17,7 @@ from pathlib import Path
 
 from docs import ROOT, PageError, Session, Step, open_session, parse, wait_until
 
-PAGE = ROOT / "docs/getting-started/kind.md"
+QUICKSTART = ROOT / "docs/getting-started/kind.md"
 # `make kind` creates a Kubernetes cluster in a single block.
 BLOCK_TIMEOUT_SECONDS = 600
 # The container engine needs the caller's environment, but these variables would change what the page's commands do.
@@ -136,19 +137,19 @@ def check_storage_recovery(shop: Client) -> str:
     return result
 
 
-def run_blocks(session: Session, steps: list[Step]) -> None:
+def run_blocks(session: Session, page: Path, steps: list[Step]) -> None:
     started = time.monotonic()
     session.run_all(steps)
     print(
-        f"ok    {PAGE.name}, lines {steps[0].line} to {steps[-1].line}: {time.monotonic() - started:.0f} s", flush=True
+        f"ok    {page.name}, lines {steps[0].line} to {steps[-1].line}: {time.monotonic() - started:.0f} s", flush=True
     )
 
 
-def main(target: str) -> int:
+def main(target: str, page: Path) -> int:
     # See main() in docs.py.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    *steps, clean_up = parse(PAGE.read_text())
+    *steps, clean_up = [step for step in parse(page.read_text()) if step.marker != "skip"]
     with open_session(Path(target), clean_up.commands, BLOCK_TIMEOUT_SECONDS) as session:
         inherited = {name: value for name, value in os.environ.items() if name not in HIDDEN_VARIABLES}
         session.environment = inherited | session.environment
@@ -156,12 +157,13 @@ def main(target: str) -> int:
             session.environment[name] = os.environ.get(name, str(Path.home() / directory))
         session.environment["KUBECONFIG"] = str(session.home / ".kube/config")
         try:
-            run_blocks(session, steps)
-            for check in (check_failovers, check_host_endpoints, check_storage_recovery):
-                print(f"ok    {check(Client(session, 'shop'))}", flush=True)
-            run_blocks(session, [clean_up])
+            run_blocks(session, page, steps)
+            if page.samefile(QUICKSTART):
+                for check in (check_failovers, check_host_endpoints, check_storage_recovery):
+                    print(f"ok    {check(Client(session, 'shop'))}", flush=True)
+            run_blocks(session, page, [clean_up])
         except PageError as error:
-            print(f"FAIL  {PAGE.name}: {error}", flush=True)
+            print(f"FAIL  {page.name}: {error}", flush=True)
             state = ["kubectl", "--context=kind-borealis", "get", "auroraclusters,pods", "-A", "--request-timeout=10s"]
             subprocess.run(state, env=session.environment, check=False)
             return 1
@@ -169,4 +171,4 @@ def main(target: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]) if len(sys.argv) == 2 else __doc__)
+    sys.exit(main(sys.argv[1], ROOT / sys.argv[2]) if len(sys.argv) == 3 else __doc__)
