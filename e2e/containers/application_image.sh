@@ -37,7 +37,7 @@ test_checkout() { # IMAGE PROGRAM EXIT_CODE TEXT
 of_checkout() {
   local runtime=localhost/$name-python application=localhost/$name-checkout code=0
   import_python_image "$runtime" \
-    && BUILDAH_LAYERS=false engine build --network none --build-arg "BOREALIS_IMAGE=$image" --build-arg "RUNTIME_IMAGE=$runtime" \
+    && engine build --network none --build-arg "BOREALIS_IMAGE=$image" --build-arg "RUNTIME_IMAGE=$runtime" \
       --tag "$application" --file "$root/examples/checkout/Dockerfile" "$root/examples" \
     && test_checkout "$application" buggy.py 1 "Applied twice: orders has 4 rows instead of 3" \
     && test_checkout "$application" corrected.py 0 "0 failed, 0 ended with an error, 1 passed" || code=1
