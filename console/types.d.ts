@@ -31,6 +31,8 @@ interface Member {
   state: State;
   instance: boolean;
   status: Status | null;
+  /** `until` is in milliseconds since 1970. */
+  fault?: { kind: "keep-down" | "freeze" | "isolate" | "isolate-inbound" | "isolate-outbound"; until: number };
 }
 
 /** What a member says of itself: an instance the first half, a storage node the second. */

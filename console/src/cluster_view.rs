@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use crds::cluster::ClusterMode;
-use node_api::NodeStatus;
+use node_api::{Fault, NodeStatus};
 use serde::{Deserialize, Serialize};
 
 /// The current state of a cluster.
@@ -44,6 +44,9 @@ pub struct NodeView {
     pub state: NodeState,
     /// The status that the node last reported; `None` while it is unreachable.
     pub status: Option<NodeStatus>,
+    /// The simulated fault that `break` has started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<Fault>,
     /// True for an instance, false for a storage node.
     pub instance: bool,
     /// Address of the node's HTTP API.

@@ -229,6 +229,7 @@ mod tests {
     fn cluster(writer: Option<&str>, states: [NodeState; 2]) -> ClusterView {
         let takeover = Takeover { from: None, reason: TakeoverReason::Disconnected, milliseconds: 15.0 };
         let member = |(name, state): (&str, NodeState)| NodeView {
+            fault: None,
             name: name.into(),
             zone: "zone-1".into(),
             state,

@@ -1,11 +1,13 @@
-// Shows the fault rules and each user's errors while they are on screen, and changes the realism settings.
+// Shows the nodes' faults, the fault rules and each user's errors, and changes the realism settings.
 import { act, byId, find, h, milliseconds, say } from "./dom.js";
+import { FAULTS } from "./topology.js";
 
 const POLL_INTERVAL_MS = 1000;
 const tables = byId("fault-tables");
 const settings = find(document, "#realism-settings", HTMLInputElement);
 let isPolling = false;
 let drawn = "";
+let drawnNodeFaults = "";
 
 /**
  * @param {string[]} titles
@@ -52,7 +54,18 @@ async function setRealism(to) {
 }
 
 /** @param {Cluster} cluster */
+function drawNodeFaults({ members }) {
+  const rows = members.flatMap(({ name, fault }) =>
+    fault ? [[name, FAULTS[fault.kind], new Date(fault.until).toLocaleTimeString()]] : [],
+  );
+  if (JSON.stringify(rows) === drawnNodeFaults) return;
+  drawnNodeFaults = JSON.stringify(rows);
+  byId("node-faults").replaceChildren(makeTable(["Node", "Fault", "Until"], rows, "No node has a simulated fault."));
+}
+
+/** @param {Cluster} cluster */
 export function see(cluster) {
+  drawNodeFaults(cluster);
   byId("realism").hidden = !cluster.actions.includes("realism");
   settings.placeholder = cluster.mode === "MultiMaster" ? "auroraDefaults=true" : "aurora";
 }

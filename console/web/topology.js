@@ -10,6 +10,13 @@ const STATES = {
   stopped: "stopped",
   dead: "dead",
 };
+export const FAULTS = {
+  "keep-down": "kept down",
+  freeze: "frozen",
+  isolate: "isolated",
+  "isolate-inbound": "isolated (inbound)",
+  "isolate-outbound": "isolated (outbound)",
+};
 /**
  * What can be done to a member, by what it is doing; in the words of the buttons.
  * @type {{ action: string, label: string, meaning: string, states: State[] }[]}
@@ -88,9 +95,14 @@ export const writerOf = (of) => of.writer ?? undefined;
 /** @param {string} name */
 const isCut = (name) => cluster.cuts.some((cut) => cut.from === name || cut.to === name);
 /** @param {Member} member */
-const shownState = (member) => (isCut(member.name) ? "partitioned" : STATES[member.state]);
+const isIsolated = (member) => isCut(member.name) || Boolean(member.fault?.kind.startsWith("isolate"));
 /** @param {Member} member */
-const works = (member) => member.state === "ready" && !isCut(member.name);
+function shownState(member) {
+  if (member.fault) return FAULTS[member.fault.kind];
+  return isCut(member.name) ? "partitioned" : STATES[member.state];
+}
+/** @param {Member} member */
+const works = (member) => member.state === "ready" && !isIsolated(member);
 /** @param {Member} member */
 const isDown = (member) => ["dead", "stopped"].includes(member.state);
 
@@ -228,7 +240,7 @@ function makeMember(member) {
  * @param {Member} member
  */
 function changeMember(element, member) {
-  element.dataset.state = isCut(member.name) ? "cut" : member.state;
+  element.dataset.state = isIsolated(member) ? "cut" : member.state;
   element.classList.toggle("writer", member.instance && role(member) !== "replica");
   say(find(element, ".role", HTMLElement), member.instance ? role(member) : "");
   say(find(element, ".state", HTMLElement), shownState(member));

@@ -248,6 +248,10 @@ pub enum EventReason {
     Resuming,
     /// A table that an earlier release has stored needs repair.
     TablesNeedRepair,
+    /// A node is kept down, frozen or isolated on request.
+    FaultStarted,
+    /// A node's simulated fault has ended.
+    FaultEnded,
 }
 
 macro_rules! display_as_variant {

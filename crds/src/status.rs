@@ -43,6 +43,9 @@ pub struct AuroraClusterStatus {
     pub selector: String,
     /// Observed state of the storage nodes.
     pub storage: StorageSummary,
+    /// The active faults that `kubectl aurora break` has started for a duration.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<FaultSummary>,
     /// The most recent failover. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverSummary>,
@@ -98,6 +101,25 @@ pub struct AuroraClusterStatus {
     /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
     /// Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
     pub conditions: Vec<Condition>,
+}
+
+/// A simulated fault of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FaultSummary {
+    /// Name of the instance or storage node.
+    pub node: String,
+    /// Kind of fault: keep-down, freeze, isolate, isolate-inbound or isolate-outbound.
+    pub kind: String,
+    /// Time at which the fault ends, in UTC.
+    pub until: String,
+}
+
+impl FaultSummary {
+    /// Returns the words that complete the sentence "shop-0 is …".
+    pub fn describe(&self) -> &str {
+        self.kind.parse().map_or(&self.kind, |kind: node_api::FaultKind| kind.describe())
+    }
 }
 
 /// Time range that can be restored from the backup in object storage.

@@ -66,6 +66,7 @@ pub(crate) async fn run(args: ArchiveArgs) -> Result<(), NodeRoleError> {
         to_node_status,
         Arc::new(move || disk_metrics(&dir)),
         (certificates, RoleHttpApi::Archive(archive_api)),
+        None,
         work,
     )
     .await

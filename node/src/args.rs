@@ -10,6 +10,7 @@ use clap_complete::Shell;
 use node_instance::server::IamAccessKeys;
 use node_playground::{ContainerArgs, PlaygroundArgs};
 
+use crate::faults::FaultArgs;
 use crate::object_store::{ObjectStoreArgs, RecoverArgs};
 use crate::verify::VerifyArgs;
 
@@ -65,6 +66,9 @@ pub(crate) enum NodeCommand {
     /// and the kubectl plugin.
     #[command(hide = true)]
     Verify(Box<VerifyArgs>),
+    /// Start or end a simulated fault of the node in this pod. Used by the kubectl plugin.
+    #[command(hide = true, subcommand)]
+    Fault(FaultArgs),
 }
 
 /// Logging options.
@@ -313,7 +317,8 @@ pub(crate) struct InstanceArgs {
     #[arg(long, value_name = "NAME", default_value = "app")]
     pub(crate) database: String,
     /// Seconds that the process keeps its address after shutdown, so that clients are refused immediately
-    /// instead of timing out. Useful when endpoints are updated after the pod stops, as on Kubernetes.
+    /// instead of timing out. Useful when endpoints are updated after the pod stops, as on Kubernetes. A
+    /// demoted writer refuses clients for the same time, so that they reconnect to the new writer.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=20))]
     pub(crate) linger_seconds: u64,
     /// Set a server variable, such as max_connections=200. May be repeated.

@@ -11,15 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::extract::{Query, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::serve::Listener;
 use axum::{Json, Router};
+use futures::future::OptionFuture;
 use node_api::{
-    ArchiveStatus, Conflict, InstanceStatus, NEXT_WRITE_SECONDS, NodeStatus, StepDownRequest, StorageStatus,
-    WATCH_HEARTBEAT_SECONDS, WriteTrace, WriterSlotPosition,
+    ArchiveStatus, Conflict, Fault, InstanceStatus, NEXT_WRITE_SECONDS, NodeStatus, StepDownRequest,
+    StorageStatus, WATCH_HEARTBEAT_SECONDS, WriteTrace, WriterSlotPosition,
 };
 use node_storage::certificates::Certificates;
 use tokio::net::TcpListener;
@@ -28,7 +30,9 @@ use tokio::time;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
+use crate::faults::{self, FaultStatus};
 use crate::metrics::{self, Metric};
+use crate::role::NodeRoleError;
 
 mod address_hints;
 mod archive;
@@ -79,16 +83,61 @@ pub(crate) struct HttpState {
     pub(crate) archive: Option<ArchiveApi>,
     /// The path of the node's private key, if the node requires mutual TLS.
     pub(crate) required_tls_key: Option<PathBuf>,
+    /// `None` if the node has no fault file.
+    pub(crate) faults: Option<FaultStatus>,
 }
 
 impl HttpState {
-    /// Returns the node's status, including an instance's current settings.
+    /// Returns the state of a server that only reports a status.
+    pub(crate) fn new(status: watch::Receiver<NodeStatus>) -> HttpState {
+        HttpState {
+            status,
+            role_metrics: Arc::new(Vec::new),
+            instance: None,
+            base_backups: None,
+            archive: None,
+            required_tls_key: None,
+            faults: None,
+        }
+    }
+
+    fn fault(&self) -> Option<Fault> {
+        *self.faults.as_ref()?.fault.borrow()
+    }
+
+    /// Returns whether a fault keeps the node down or frozen. A frozen thread may hold any of the node's locks.
+    fn is_stopped(&self) -> bool {
+        self.fault().is_some_and(|fault| fault.kind.stops_node())
+    }
+
+    /// Returns the node's status, including its fault and an instance's current settings.
     fn current_status(&self) -> NodeStatus {
-        let mut status = self.status.borrow().clone();
-        if let (NodeStatus::Instance(status), Some(instance)) = (&mut status, &self.instance) {
+        let mut status = self.status_with_fault();
+        if let (NodeStatus::Instance(status), Some(instance)) = (&mut status, &self.instance)
+            && !status.fault.is_some_and(|fault| fault.kind.stops_node())
+        {
             let settings = instance.settings.status();
             status.tier = settings.told.tier;
             status.settings = Some(settings);
+        }
+        status
+    }
+
+    fn status_with_fault(&self) -> NodeStatus {
+        let fault = self.fault();
+        let mut status = match &self.faults {
+            Some(faults) if fault.is_some_and(|fault| fault.kind.stops_node()) => faults.identity.clone(),
+            _ => self.status.borrow().clone(),
+        };
+        match &mut status {
+            NodeStatus::Instance(instance) => instance.fault = fault,
+            NodeStatus::Storage(storage) => {
+                storage.fault = fault;
+                // An isolated storage node would vote, but no vote can take place.
+                storage.voting &= fault.is_none();
+                storage.ready &= fault.is_none();
+            }
+            NodeStatus::Archive(_) => {}
         }
         status
     }
@@ -127,32 +176,59 @@ fn unauthorized() -> Response {
     (StatusCode::UNAUTHORIZED, challenge, "the administrator's credentials are required\n").into_response()
 }
 
-/// Starts the HTTP server, which runs until the token is cancelled. With certificates, it also serves HTTPS
-/// on the same port.
-pub(crate) fn start(
-    listener: StdListener,
-    node: HttpState,
-    certificates: Option<Arc<Certificates>>,
+/// A running HTTP server.
+pub(crate) struct HttpServer {
+    pub(crate) address: SocketAddr,
     shutdown: CancellationToken,
-) -> std::io::Result<(SocketAddr, std::thread::JoinHandle<()>)> {
-    let address = listener.local_addr()?;
-    listener.set_nonblocking(true)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let listener = {
-        let _entered = runtime.enter();
-        TcpListener::from_std(listener)?
-    };
-    let thread = std::thread::Builder::new().name("http".into()).spawn(move || {
-        runtime.block_on(async {
-            match certificates {
-                None => serve(listener, node, shutdown).await,
-                Some(certificates) => {
-                    serve(OptionalTlsListener::start(listener, certificates), node, shutdown).await
+    thread: std::thread::JoinHandle<()>,
+}
+
+impl HttpServer {
+    /// With certificates, the server also serves HTTPS on the same port.
+    pub(crate) fn start(
+        address: SocketAddr,
+        node: HttpState,
+        certificates: Option<Arc<Certificates>>,
+    ) -> Result<HttpServer, NodeRoleError> {
+        HttpServer::spawn(address, node, certificates)
+            .map_err(|source| NodeRoleError::Http { address, source })
+    }
+
+    fn spawn(
+        address: SocketAddr,
+        node: HttpState,
+        certificates: Option<Arc<Certificates>>,
+    ) -> std::io::Result<HttpServer> {
+        let listener = StdListener::bind(address)?;
+        let address = listener.local_addr()?;
+        listener.set_nonblocking(true)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let listener = {
+            let _entered = runtime.enter();
+            TcpListener::from_std(listener)?
+        };
+        let shutdown = CancellationToken::new();
+        let stop = shutdown.clone();
+        let thread = std::thread::Builder::new().name("http".into()).spawn(move || {
+            faults::exempt_this_thread();
+            runtime.block_on(async {
+                match certificates {
+                    None => serve(listener, node, stop).await,
+                    Some(certificates) => {
+                        serve(OptionalTlsListener::start(listener, certificates), node, stop).await
+                    }
                 }
-            }
-        });
-    })?;
-    Ok((address, thread))
+            });
+        })?;
+        Ok(HttpServer { address, shutdown, thread })
+    }
+
+    /// Waits for the open requests. Drop the sender of the status first, which ends the watch requests.
+    pub(crate) fn stop(self) {
+        self.shutdown.cancel();
+        // A panic in the HTTP thread has already been printed.
+        let _ = self.thread.join();
+    }
 }
 
 async fn serve<L>(listener: L, node: HttpState, shutdown: CancellationToken)
@@ -161,10 +237,7 @@ where
     L::Addr: std::fmt::Debug,
 {
     let app = Router::new()
-        .route("/livez", get(|| async { "ok\n" }))
-        .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
-        .route("/v1/status", get(status))
         .route("/v1/resign", post(step_down))
         .route("/v1/settings", post(settings::update_settings))
         .route("/v1/pause", post(pause::prepare))
@@ -176,6 +249,10 @@ where
         .route("/v1/writes/next", get(next_write))
         .route("/v1/writes/arrival", get(arrival))
         .route("/v1/conflicts", get(conflicts))
+        .route_layer(middleware::from_fn_with_state(node.clone(), refuse_while_stopped))
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", get(readyz))
+        .route("/v1/status", get(status))
         .with_state(node);
     let shutdown_signal = shutdown.clone();
     let server =
@@ -191,8 +268,17 @@ where
     }
 }
 
+async fn refuse_while_stopped(State(node): State<HttpState>, request: Request, next: Next) -> Response {
+    match node.is_stopped() {
+        true => {
+            (StatusCode::SERVICE_UNAVAILABLE, "a simulated fault has stopped this node\n").into_response()
+        }
+        false => next.run(request).await,
+    }
+}
+
 async fn readyz(State(node): State<HttpState>) -> Response {
-    let (ready, reason) = match &*node.status.borrow() {
+    let (ready, reason) = match node.status_with_fault() {
         NodeStatus::Instance(instance) => (instance.ready, format!("{:?}", instance.state)),
         NodeStatus::Storage(storage) => {
             (storage.ready, format!("voting: {}, settled: {}", storage.voting, storage.settled))
@@ -206,7 +292,7 @@ async fn readyz(State(node): State<HttpState>) -> Response {
 }
 
 async fn metrics(State(node): State<HttpState>) -> Response {
-    let text = metrics::render(&node.status.borrow(), (node.role_metrics)());
+    let text = metrics::render(&node.status_with_fault(), (node.role_metrics)());
     ([(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)
         .into_response()
 }
@@ -232,17 +318,27 @@ async fn status(State(mut node): State<HttpState>, Query(query): Query<StatusQue
 async fn watch_status(node: &mut HttpState, lines: &mpsc::Sender<Result<Bytes, Infallible>>) {
     let heartbeat = Duration::from_secs(WATCH_HEARTBEAT_SECONDS);
     loop {
-        let sent = node.status.borrow_and_update().clone();
+        if let Some(faults) = &mut node.faults {
+            faults.fault.mark_unchanged();
+        }
+        let sent = (!node.is_stopped()).then(|| node.status.borrow_and_update().clone());
         if lines.send(Ok(line(&node.current_status()))).await.is_err() {
             return;
         }
-        let significant_change =
-            node.status.wait_for(|now| without_volatile_fields(now) != without_volatile_fields(&sent));
+        let is_open = async {
+            let is_changed = |now: &NodeStatus| {
+                sent.as_ref()
+                    .is_some_and(|sent| without_volatile_fields(now) != without_volatile_fields(sent))
+            };
+            match sent {
+                Some(_) => node.status.wait_for(is_changed).await.is_ok(),
+                None => node.status.changed().await.is_ok(),
+            }
+        };
+        let fault_change = OptionFuture::from(node.faults.as_mut().map(|faults| faults.fault.changed()));
         tokio::select! {
-            changed = time::timeout(heartbeat, significant_change) => match changed {
-                Ok(Ok(_)) | Err(_) => {}
-                Ok(Err(_)) => return,
-            },
+            is_open = time::timeout(heartbeat, is_open) => if is_open == Ok(false) { return },
+            Some(Ok(())) = fault_change => {}
             () = lines.closed() => return,
         }
     }

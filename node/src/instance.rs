@@ -18,6 +18,7 @@ use node_instance::volume::WriteTrace;
 
 use crate::args::{InstanceArgs, ordinal};
 use crate::credentials::CredentialFiles;
+use crate::faults::FaultInjector;
 use crate::http::{self, PauseFn, StepDownFn, TraceNextWriteFn};
 use crate::role::{self, NodeRoleError, RoleHttpApi, hostname, read_text, stop_on_signals, to_cluster_mode};
 
@@ -25,26 +26,21 @@ mod metrics;
 
 /// Runs an instance until it receives a signal.
 pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
-    let common = args.common.clone();
+    let (common, listen) = (args.common.clone(), args.listen);
     let linger = Duration::from_secs(args.linger_seconds);
     let files = CredentialFiles::from_args(&args);
     let config = build_config(args)?;
     let (mode, certificates) = (config.mode, config.certificates.clone());
     let quorum =
         Quorum::new(config.storage.len(), mode).map_err(|error| NodeRoleError::Role(Box::new(error)))?;
-    let identity = InstanceStatus {
-        name: config.name.clone(),
-        ordinal: config.ordinal,
-        mode: match mode {
-            ClusterMode::SingleMaster => crds::cluster::ClusterMode::SingleMaster,
-            ClusterMode::MultiMaster => crds::cluster::ClusterMode::MultiMaster,
-        },
-        zone: config.zone.clone(),
-        between_nodes: role::peer_tls_mode(certificates.as_ref()),
-        ..InstanceStatus::default()
-    };
+    let identity = to_identity(&config);
     let initial_credentials = (config.user.clone(), config.password.clone());
     let stop = stop_on_signals()?;
+    let injector =
+        FaultInjector::resume(NodeStatus::Instance(identity.clone()), (common.http, listen), &stop).await?;
+    if stop.is_cancelled() {
+        return Ok(());
+    }
     let instance =
         node_instance::role::start(config).map_err(|error| NodeRoleError::Role(Box::new(error)))?;
     let (report, metrics_source, request_step_down) =
@@ -98,6 +94,7 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
         convert_report,
         collect_metrics,
         (certificates, RoleHttpApi::Instance(api)),
+        injector,
         work,
     )
     .await
@@ -145,9 +142,25 @@ fn build_config(args: InstanceArgs) -> Result<InstanceConfig, NodeRoleError> {
         tls_dir: args.tls_dir,
         database: args.database,
         cache_bytes: usize::try_from(args.cache_bytes).unwrap_or(usize::MAX),
+        endpoint_delay: Duration::from_secs(args.linger_seconds),
         parameters: args.parameters,
         settings_generation: args.settings_generation,
     })
+}
+
+/// Returns the fields of the instance's status that never change.
+fn to_identity(config: &InstanceConfig) -> InstanceStatus {
+    InstanceStatus {
+        name: config.name.clone(),
+        ordinal: config.ordinal,
+        mode: match config.mode {
+            ClusterMode::SingleMaster => crds::cluster::ClusterMode::SingleMaster,
+            ClusterMode::MultiMaster => crds::cluster::ClusterMode::MultiMaster,
+        },
+        zone: config.zone.clone(),
+        between_nodes: role::peer_tls_mode(config.certificates.as_ref()),
+        ..InstanceStatus::default()
+    }
 }
 
 fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &InstanceReport) -> NodeStatus {
@@ -157,7 +170,7 @@ fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &Instanc
         (true, ..) => InstanceState::Stopping,
         (_, true, _) => InstanceState::Available,
         (_, _, true) => InstanceState::Recovering,
-        (..) if report.listen.is_some() => InstanceState::Isolated,
+        (..) if report.listen.is_some() && !report.is_demoted => InstanceState::Isolated,
         (..) => InstanceState::Starting,
     };
     let known_writer = volume.writer.as_ref();

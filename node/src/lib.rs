@@ -10,6 +10,7 @@ mod args;
 mod command_tests;
 mod credentials;
 mod export;
+mod faults;
 mod http;
 mod immediate_exit;
 mod instance;
@@ -55,6 +56,7 @@ pub fn main() -> ExitCode {
         NodeCommand::Rebuild(args) => archive::rebuild(&args),
         NodeCommand::Bootstrap(args) => role::run(archive::bootstrap(args)),
         NodeCommand::Recover(args) => role::run(object_store::recover(args)),
+        NodeCommand::Fault(args) => role::run(faults::run_command(args)),
         NodeCommand::Verify(args) => role::run(verify::run(*args)),
         NodeCommand::Playground(args) => {
             node_playground::run(&args, role::check_parameter, export::export_live_rows)

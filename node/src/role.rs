@@ -1,7 +1,7 @@
 //! Infrastructure shared by the instance, storage and archive roles: status publishing, the HTTP server,
 //! signals and graceful shutdown.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use crate::args::{ClusterModeArg, CommonArgs, PeerArgs, PeerTls};
-use crate::http::{self, ArchiveApi, BaseBackupApi, HttpState, InstanceApi, MetricsFn};
+use crate::faults::FaultInjector;
+use crate::http::{ArchiveApi, BaseBackupApi, HttpServer, HttpState, InstanceApi, MetricsFn};
 
 /// A role failed to start or exited with an error.
 #[derive(Debug, thiserror::Error)]
@@ -126,6 +127,7 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
     to_node_status: impl Fn(&Report) -> NodeStatus + Send + 'static,
     role_metrics: MetricsFn,
     (certificates, api): (Option<Arc<Certificates>>, RoleHttpApi),
+    injector: Option<FaultInjector>,
     work: impl Future<Output = Result<(), Error>>,
 ) -> Result<(), NodeRoleError> {
     let (status_sender, status) = watch::channel(to_node_status(&reports.borrow()));
@@ -135,19 +137,16 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
         RoleHttpApi::Archive(archive) => (None, None, archive),
     };
     let required_tls_key = certificates.as_ref().filter(|tls| tls.required()).map(|tls| tls.key_file());
-    // HTTP has its own cancellation token, so that the status stays available while the role shuts down.
-    let http_shutdown = CancellationToken::new();
-    let (http, thread) = TcpListener::bind(common.http)
-        .and_then(|listener| {
-            http::start(
-                listener,
-                HttpState { status, role_metrics, instance, base_backups, archive, required_tls_key },
-                certificates,
-                http_shutdown.clone(),
-            )
-        })
-        .map_err(|source| NodeRoleError::Http { address: common.http, source })?;
-    info!(address = %http, "HTTP server listening");
+    let faults = injector.as_ref().map(FaultInjector::status);
+    let state = HttpState { status, role_metrics, instance, base_backups, archive, required_tls_key, faults };
+    // The status stays available while the role shuts down.
+    let http = HttpServer::start(common.http, state, certificates)?;
+    info!(address = %http.address, "HTTP server listening");
+    let started = injector.map_or(Ok(()), FaultInjector::start);
+    started.map_err(|source| NodeRoleError::System {
+        action: "start the thread for simulated faults",
+        source,
+    })?;
     let status_publisher = tokio::spawn(async move {
         loop {
             let status = to_node_status(&reports.borrow_and_update());
@@ -165,9 +164,7 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
     // Stopping the publisher ends the open watch requests, which the HTTP server would otherwise wait for.
     status_publisher.abort();
     let _ = status_publisher.await;
-    http_shutdown.cancel();
-    // A panic in the HTTP thread has already been printed.
-    let _ = thread.join();
+    http.stop();
     result.map_err(|error| NodeRoleError::Role(Box::new(error)))
 }
 

@@ -11,6 +11,7 @@ use node_storage::{ScrubConfig, StorageConfig};
 use tokio::sync::{mpsc, watch};
 
 use crate::args::{StorageArgs, ordinal};
+use crate::faults::FaultInjector;
 use crate::http::BaseBackupApi;
 use crate::metrics::{Metric, counter, disk_metrics, gauge};
 use crate::role::{self, NodeRoleError, RoleHttpApi, hostname, stop_on_signals, to_cluster_mode};
@@ -56,6 +57,11 @@ pub(crate) async fn run(args: StorageArgs) -> Result<(), NodeRoleError> {
         })
     };
     let stop = stop_on_signals()?;
+    let addresses = (common.http, config.listen);
+    let injector = FaultInjector::resume(NodeStatus::Storage(identity.clone()), addresses, &stop).await?;
+    if stop.is_cancelled() {
+        return Ok(());
+    }
     let (backup_requests, backup_request_receiver) = mpsc::unbounded_channel();
     let base_backups = args.snapshots.map(|dir| BaseBackupApi { dir, requests: backup_requests });
     let work = node_storage::run(config, stop, status_in, backup_request_receiver);
@@ -66,6 +72,7 @@ pub(crate) async fn run(args: StorageArgs) -> Result<(), NodeRoleError> {
         convert_report,
         collect_metrics,
         (certificates, RoleHttpApi::Storage(base_backups)),
+        injector,
         work,
     )
     .await

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_api::client::NodeClient;
-use node_api::{NodeStatus, StorageStatus, WriterSlotPosition};
+use node_api::{Fault, NodeStatus, StorageStatus, WriterSlotPosition};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
@@ -25,10 +25,12 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 pub(crate) struct ObservedNode {
     /// Whether at least one attempt to reach the node has succeeded or failed.
     pub(crate) contacted: bool,
-    /// Whether the node's status stream is open.
+    /// Whether the node's status stream is open, and no fault keeps the node down or frozen.
     pub(crate) reachable: bool,
-    /// The last status that the node reported.
+    /// The last status that the node reported while it was reachable.
     pub(crate) status: Option<NodeStatus>,
+    /// The simulated fault that the node last reported.
+    pub(crate) fault: Option<Fault>,
     /// For a storage node, the log positions that it must reach to count as caught up: the newest that its
     /// peers had when its current process first reported a status.
     catch_up_target: Vec<WriterSlotPosition>,
@@ -198,15 +200,24 @@ fn record_status(
     notifier: &ClusterChangeNotifier,
     status: NodeStatus,
 ) {
-    let mut observed = observed.lock();
+    let (mut observed, fault) = (observed.lock(), status.fault());
+    if fault.is_some_and(|fault| fault.kind.stops_node()) {
+        return update_unreachable(target, observed.entry(target.uid.clone()).or_default(), notifier, fault);
+    }
     let before = observed.get(&target.uid);
     let known = before
         .filter(|before| storage_incarnation(before.status.as_ref()) == storage_incarnation(Some(&status)));
     let catch_up_target = known
         .map_or_else(|| newest_positions(&observed, &target.cluster), |known| known.catch_up_target.clone());
     let cluster = Some(target.cluster.clone());
-    let now =
-        ObservedNode { contacted: true, reachable: true, status: Some(status), catch_up_target, cluster };
+    let now = ObservedNode {
+        contacted: true,
+        reachable: true,
+        status: Some(status),
+        fault,
+        catch_up_target,
+        cluster,
+    };
     let old = observed.entry(target.uid.clone()).or_default();
     let changed = without_volatile_fields(old) != without_volatile_fields(&now);
     *old = now;
@@ -222,9 +233,19 @@ fn mark_unreachable(
 ) {
     let mut observed = observed.lock();
     let old = observed.entry(target.uid.clone()).or_default();
-    if old.reachable || !old.contacted {
-        old.contacted = true;
-        old.reachable = false;
+    // A fault outlasts a restart of the container.
+    let fault = old.fault.filter(|fault| fault.remaining().is_some());
+    update_unreachable(target, old, notifier, fault);
+}
+
+fn update_unreachable(
+    target: &NodeWatchTarget,
+    node: &mut ObservedNode,
+    notifier: &ClusterChangeNotifier,
+    fault: Option<Fault>,
+) {
+    if node.reachable || !node.contacted || node.fault != fault {
+        (node.contacted, node.reachable, node.fault) = (true, false, fault);
         notifier.notify(&target.cluster);
     }
 }

@@ -40,8 +40,6 @@ fn proves_key(headers: &HeaderMap, key_file: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use axum::http::header;
     use node_api::NodeStatus;
     use tokio::sync::watch;
@@ -52,14 +50,8 @@ mod tests {
     async fn a_storage_node_with_mutual_tls_requires_proof_of_its_key() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let key_file = dir.path().join("tls.key");
-        let node = HttpState {
-            status: watch::channel(NodeStatus::Storage(Default::default())).1,
-            role_metrics: Arc::new(Vec::new),
-            instance: None,
-            base_backups: None,
-            archive: None,
-            required_tls_key: Some(key_file.clone()),
-        };
+        let status = watch::channel(NodeStatus::Storage(Default::default())).1;
+        let node = HttpState { required_tls_key: Some(key_file.clone()), ..HttpState::new(status) };
         let post = async |key: &str, body: &'static str| {
             let value = key_authorization(key.as_bytes()).parse().expect("a header");
             let headers = [(header::AUTHORIZATION, value)].into_iter().collect();

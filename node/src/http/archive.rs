@@ -101,8 +101,6 @@ pub(super) async fn manage_snapshot(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use axum::http::header;
     use node_api::NodeStatus;
     use tokio::sync::watch;
@@ -117,12 +115,8 @@ mod tests {
         }
         let (requests, mut queued) = mpsc::channel(1);
         let node = HttpState {
-            status: watch::channel(NodeStatus::Archive(Default::default())).1,
-            role_metrics: Arc::new(Vec::new),
-            instance: None,
-            base_backups: None,
             archive: Some(ArchiveApi { requests, credentials: Some(dir.path().to_owned()) }),
-            required_tls_key: None,
+            ..HttpState::new(watch::channel(NodeStatus::Archive(Default::default())).1)
         };
         let ask = async |password: &str, name: &str| {
             let login = basic_authorization(b"admin", password.as_bytes());

@@ -14,16 +14,13 @@ use super::*;
 struct TestServer {
     address: SocketAddr,
     status: watch::Sender<NodeStatus>,
-    shutdown: CancellationToken,
-    thread: Option<std::thread::JoinHandle<()>>,
+    fault: watch::Sender<Option<Fault>>,
+    server: Option<HttpServer>,
 }
 
 impl Drop for TestServer {
     fn drop(&mut self) {
-        self.shutdown.cancel();
-        if let Some(thread) = self.thread.take() {
-            thread.join().expect("the server does not panic");
-        }
+        self.server.take().into_iter().for_each(HttpServer::stop);
     }
 }
 
@@ -69,7 +66,6 @@ fn serve_all(
     base_backups: Option<Arc<BaseBackupApi>>,
 ) -> TestServer {
     let (sender, receiver) = watch::channel(status);
-    let shutdown = CancellationToken::new();
     let resign: StepDownFn = Arc::new(|request| request.to.as_deref() == Some("shop-1"));
     let login = watch::channel(basic_authorization(b"admin", b"secret")).1;
     let next_write: TraceNextWriteFn =
@@ -86,17 +82,13 @@ fn serve_all(
         conflicts,
         settings: Arc::new(TestSettings::default()),
     });
-    let node = HttpState {
-        status: receiver,
-        role_metrics: Arc::new(Vec::new),
-        instance,
-        base_backups,
-        archive: None,
-        required_tls_key: None,
-    };
-    let listener = StdListener::bind("127.0.0.1:0").expect("a port");
-    let (address, thread) = start(listener, node, certificates, shutdown.clone()).expect("a server");
-    TestServer { address, status: sender, shutdown, thread: Some(thread) }
+    let (fault, fault_receiver) = watch::channel(None);
+    let identity =
+        NodeStatus::Instance(InstanceStatus { name: "shop-0".into(), ..InstanceStatus::default() });
+    let faults = Some(FaultStatus { fault: fault_receiver, identity });
+    let node = HttpState { instance, base_backups, faults, ..HttpState::new(receiver) };
+    let server = HttpServer::start(([127, 0, 0, 1], 0).into(), node, certificates).expect("a server");
+    TestServer { address: server.address, status: sender, fault, server: Some(server) }
 }
 
 fn connect(server: &TestServer, request: &str) -> BufReader<TcpStream> {
@@ -153,6 +145,27 @@ fn status_watch_reports_changes_but_ignores_lag() {
     });
     let NodeStatus::Instance(seen) = next() else { panic!("it is an instance") };
     assert_eq!((seen.role, seen.epoch), (Role::Writer, 2));
+}
+
+#[test]
+fn frozen_node_is_live_but_not_ready_and_reports_only_its_fault() {
+    let server = serve(instance(true, 7));
+    let get = |path: &str| http_request(&server, &format!("GET {path} HTTP/1.0\r\n\r\n"));
+    let watch = connect(&server, "GET /v1/status?watch HTTP/1.0\r\n\r\n").lines();
+    let mut statuses =
+        watch.filter_map(|line| serde_json::from_str::<NodeStatus>(&line.expect("a line")).ok());
+    assert_eq!(statuses.next(), Some(instance(true, 7)));
+    let fault = Some(Fault { kind: node_api::FaultKind::Freeze, until: 1 });
+    server.fault.send_replace(fault);
+    let frozen = InstanceStatus { name: "shop-0".into(), fault, ..InstanceStatus::default() };
+    assert_eq!(statuses.find(|status| status.fault().is_some()), Some(NodeStatus::Instance(frozen)));
+    for (path, code) in
+        [("/livez", " 200 "), ("/readyz", " 503 "), ("/metrics", " 503 "), ("/v1/conflicts", " 503 ")]
+    {
+        assert!(get(path).contains(code), "{path}");
+    }
+    server.fault.send_replace(None);
+    assert_eq!(statuses.find(|status| status.fault().is_none()), Some(instance(true, 7)));
 }
 
 #[test]

@@ -43,6 +43,7 @@ mod single_master;
 mod snapshots;
 mod storage;
 mod stress;
+mod timed_faults;
 #[path = "../../replication/storage/tests/nodes/tmpfs.rs"]
 mod tmpfs;
 mod transcripts;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use console::cluster_view::{ClusterView, EndpointView, NodeState, NodeView};
 use crds::cluster::ClusterMode;
 use crds::names::{ClusterDomain, ClusterName, Component, LABEL_COMPONENT};
-use node_api::{HTTP_PORT, MYSQL_PORT, NodeStatus, Role};
+use node_api::{FaultKind, HTTP_PORT, MYSQL_PORT, NodeStatus, Role};
 
 use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod};
 use crate::context::Context;
@@ -127,8 +127,12 @@ fn node_view(name: &str, instance: bool, pod: Option<&(ObservedNode, ObservedPod
         Some(NodeStatus::Storage(status)) => (status.ready, status.zone.clone()),
         Some(NodeStatus::Archive(_)) | None => (false, None),
     };
+    let fault = pod.and_then(|(node, _)| node.fault);
+    let has_fault = |kind| fault.is_some_and(|fault| fault.kind == kind);
     let state = match pod {
         None => NodeState::Dead,
+        Some(_) if has_fault(FaultKind::KeepDown) => NodeState::Dead,
+        Some(_) if has_fault(FaultKind::Freeze) => NodeState::Paused,
         Some((_, pod)) if !pod.alive => NodeState::Dead,
         Some((node, _)) if node.reachable && ready => NodeState::Ready,
         Some((_, pod)) if pod.deleting => NodeState::Stopped,
@@ -143,6 +147,7 @@ fn node_view(name: &str, instance: bool, pod: Option<&(ObservedNode, ObservedPod
         zone: pod.and_then(|pod| pod.zone.clone()).or(zone).unwrap_or_else(|| "no zone".to_owned()),
         state,
         status: status.filter(|_| matches!(state, NodeState::Ready | NodeState::Unready)),
+        fault,
         instance,
         http: SocketAddr::new(address, HTTP_PORT),
     }

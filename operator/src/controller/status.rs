@@ -7,6 +7,7 @@ mod backup;
 mod blockers;
 pub(crate) mod bootstrap;
 mod causes;
+mod faults;
 mod hibernation;
 mod name_conflicts;
 mod parameters;
@@ -132,6 +133,7 @@ pub(crate) fn next_status(
             archive_size: volumes::archive_size(desired, observed),
             nodes: observed.storage.iter().map(storage_summary).collect(),
         },
+        faults: faults::summaries(observed),
         last_failover: last_failover(old, writer, observed.now),
         requested_failover: outcome.requested_failover.clone(),
         requested_backtrack: outcome.requested_backtrack.clone(),
@@ -503,6 +505,7 @@ pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterSt
     }
     let mut events = Vec::new();
     let mut emit = |kind, reason, text: String| events.push(ClusterEvent { kind, reason, message: text });
+    faults::emit_events(old, new, &mut emit);
     let changed = |kind| (is(old, kind).unwrap_or(false), is(new, kind).unwrap_or(false));
     if let (true, false) = changed(ConditionType::StorageQuorum) {
         let text = format!("writes are blocked: only {} storage nodes are healthy", new.storage.ready);

@@ -288,7 +288,6 @@ impl PluginCommand {
             | PluginCommand::Upgrade { name, .. }
             | PluginCommand::Console { name, .. }
             | PluginCommand::Report { name, .. }
-            | PluginCommand::Break(FaultCommand::Heal { name })
             | PluginCommand::Verify(verify::VerifyArgs { name, .. })
             | PluginCommand::Snapshots { name, delete: false, .. } => name.take(),
             PluginCommand::Clone { name, second, .. }
@@ -376,7 +375,6 @@ mod tests {
             ("break partition", " shop-1"),
             ("break zone", " zone-1"),
             ("break lose-disk", " shop-storage-3"),
-            ("break heal", ""),
         ] {
             let (cluster, parsed) = meaning(&format!("{command}{rest}"));
             assert_eq!(cluster, None, "{command}{rest}");

@@ -98,6 +98,19 @@ pub(super) fn pod_names(cluster: &AuroraCluster) -> Vec<String> {
     [instance_names(cluster), storage_node_names(cluster)].concat()
 }
 
+/// Returns the name of the node's container in one of the cluster's pods.
+pub(super) fn container_name(cluster: &AuroraCluster, pod: &str) -> &'static str {
+    if storage_node_names(cluster).iter().any(|node| node == pod) { "storage" } else { "instance" }
+}
+
+/// Returns each instance and storage node whose zone is known, with that zone.
+pub(super) fn pod_zones(cluster: &AuroraCluster) -> Vec<(String, String)> {
+    let status = cluster.status.clone().unwrap_or_default();
+    let instances = status.instances.into_iter().map(|one| (one.name, one.zone));
+    let storage = status.storage.nodes.into_iter().map(|one| (one.name, one.zone));
+    instances.chain(storage).filter_map(|(name, zone)| Some((name, zone?))).collect()
+}
+
 /// Returns the name of a ready instance that accepts writes.
 pub(super) fn find_writer(cluster: &AuroraCluster) -> Result<String, PluginError> {
     let mut instances = cluster.status.iter().flat_map(|status| &status.instances);

@@ -148,12 +148,30 @@ pub(crate) enum PluginError {
     FailoverTimeout { seconds: u64, name: String },
     #[error("{unknown} is not an instance or storage node of cluster {cluster}")]
     PodNotInCluster { unknown: String, cluster: String },
+    #[error("cluster {cluster} has no pod or zone named {target}; choose one of: {available}")]
+    UnknownTarget { target: String, cluster: String, available: String },
+    #[error("in a multi-master cluster every instance is a writer; name one of them: {instances}")]
+    SeveralWriters { instances: String },
+    #[error("the pod's image is too old for faults with a duration (run `kubectl aurora upgrade`)")]
+    NoTimedFaults,
+    #[error("cannot start the fault of {pod}")]
+    StartFault {
+        pod: String,
+        #[source]
+        source: Box<PluginError>,
+    },
+    #[error("cannot end the fault of {pod}")]
+    EndFault {
+        pod: String,
+        #[source]
+        source: Box<PluginError>,
+    },
     #[error("cluster {cluster} has no pods in zone {zone}")]
     EmptyZone { cluster: String, zone: String },
     #[error("{node} has no disk; name a storage node instead")]
     NoDisk { node: String },
     #[error(
-        "{pod} is still reachable: this Kubernetes cluster's network plugin does not enforce NetworkPolicies"
+        "{pod} is still reachable, because the network plugin does not apply NetworkPolicies to open connections: use `kubectl aurora break isolate {pod}` instead"
     )]
     PartitionNotEnforced { pod: String },
     #[error(

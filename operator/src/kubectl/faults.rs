@@ -1,5 +1,5 @@
 //! `kubectl aurora break`: injects faults through the Kubernetes API. Kubernetes recovers from most of them
-//! automatically.
+//! automatically. The faults with a duration are in `timed_faults`.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -7,14 +7,17 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use crds::cluster::AuroraCluster;
 use crds::names::LABEL_INSTANCE;
+use node_api::fault_command::TimedFaultCommand;
 use serde_json::json;
 
 use super::client::{Kubectl, print_line};
 use super::cluster::{
-    cluster_name, find_writer, pod_names, require_not_hibernated, resolve_with_pod, storage_node_names,
+    cluster_name, find_writer, pod_names, pod_zones, require_not_hibernated, resolve_with_arguments,
+    resolve_with_pod, storage_node_names,
 };
 use super::error::PluginError;
 use super::kill::kill_pods;
+use super::timed_faults;
 
 /// How long to wait for a partitioned pod to be reported unreachable. The operator's status watch times out
 /// after seven seconds.
@@ -24,9 +27,11 @@ const LABEL_PARTITION: &str = "borealis.dev/cut";
 
 #[derive(Debug, Subcommand)]
 #[command(
-    after_help = "Kubernetes cannot freeze a process. To freeze one, run `kill -STOP` on the pod's Kubernetes node."
+    after_help = "keep-down, freeze and isolate need permission to exec into the pods. The first argument may be the cluster's name.\n\nExamples:\n  kubectl aurora break freeze orders-0 --for 60s\n  kubectl aurora break isolate orders zone-2 --direction inbound\n  kubectl aurora break heal orders"
 )]
 pub(super) enum FaultCommand {
+    #[command(flatten)]
+    Timed(TimedFaultCommand),
     /// Delete a pod gracefully. A writer fails over to a replica before it exits.
     #[command(override_usage = "kubectl aurora break delete [OPTIONS] [CLUSTER] [POD]")]
     Delete {
@@ -55,8 +60,8 @@ pub(super) enum FaultCommand {
         #[arg(hide = true, value_name = "ZONE")]
         second: Option<String>,
     },
-    /// Partition a pod from the network with a NetworkPolicy, until you run `break heal`. Fails if
-    /// NetworkPolicies are not enforced.
+    /// Partition a pod from the network with a NetworkPolicy, until you run `break heal`. Most network
+    /// plugins, including kind's, leave open connections alone, and the command then fails. `isolate` works with any plugin.
     #[command(alias = "cut")]
     #[command(override_usage = "kubectl aurora break partition [OPTIONS] [CLUSTER] [POD]")]
     Partition {
@@ -66,13 +71,13 @@ pub(super) enum FaultCommand {
         #[arg(hide = true, value_name = "POD")]
         second: Option<String>,
     },
-    /// Heal all network partitions that `break partition` created for the cluster.
+    /// End the faults of keep-down, freeze, isolate and partition.
     #[command(alias = "mend")]
-    #[command(override_usage = "kubectl aurora break heal [OPTIONS] [CLUSTER]")]
+    #[command(override_usage = "kubectl aurora break heal [OPTIONS] [CLUSTER] [TARGET]...")]
     Heal {
-        /// Name of the cluster, as an alternative to --cluster.
-        #[arg(hide = true)]
-        name: Option<String>,
+        /// Instances, storage nodes or zones. Defaults to the whole cluster.
+        #[arg(value_name = "TARGET")]
+        targets: Vec<String>,
     },
     /// Delete a storage node's volume. The node restarts with an empty one and copies the data from its
     /// peers.
@@ -96,7 +101,11 @@ pub(super) fn inject_fault(
         | FaultCommand::Kill { pod, .. }
         | FaultCommand::Partition { pod, .. } => pod.as_ref(),
         FaultCommand::LoseDisk { node, .. } => Some(node),
-        FaultCommand::Zone { .. } | FaultCommand::Heal { .. } => None,
+        FaultCommand::Zone { .. } => None,
+        FaultCommand::Timed(command) => {
+            return timed_faults::start(kubectl, name, command).map(|()| ExitCode::SUCCESS);
+        }
+        FaultCommand::Heal { targets } => return heal(kubectl, name, targets).map(|()| ExitCode::SUCCESS),
     };
     let (cluster, target) = resolve_with_pod(kubectl, name, argument)?;
     if let Some(unknown) = target.filter(|target| !pod_names(&cluster).iter().any(|pod| pod == target)) {
@@ -105,9 +114,7 @@ pub(super) fn inject_fault(
             cluster: cluster_name(&cluster).to_owned(),
         });
     }
-    if !matches!(fault, FaultCommand::Heal { .. }) {
-        require_not_hibernated(&cluster)?;
-    }
+    require_not_hibernated(&cluster)?;
     let victim = || target.map_or_else(|| find_writer(&cluster), |target| Ok(target.to_owned()));
     match fault {
         FaultCommand::Delete { .. } => {
@@ -117,7 +124,8 @@ pub(super) fn inject_fault(
         }
         FaultCommand::Kill { .. } => kill_pods(kubectl, &cluster, &[victim()?])?,
         FaultCommand::Zone { zone, .. } => {
-            let victims = pods_in_zone(&cluster, zone);
+            let victims = pod_zones(&cluster).into_iter().filter(|(_, at)| at == zone);
+            let victims: Vec<String> = victims.map(|(pod, _)| pod).collect();
             if victims.is_empty() {
                 return Err(PluginError::EmptyZone {
                     cluster: cluster_name(&cluster).to_owned(),
@@ -127,11 +135,7 @@ pub(super) fn inject_fault(
             kill_pods(kubectl, &cluster, &victims)?;
         }
         FaultCommand::Partition { .. } => partition_pod(kubectl, &cluster, &victim()?)?,
-        FaultCommand::Heal { .. } => {
-            let label = format!("{LABEL_PARTITION}=true,{LABEL_INSTANCE}={}", cluster_name(&cluster));
-            let output = kubectl.run(&["delete", "networkpolicies", "-l", &label])?;
-            print_line(output.trim());
-        }
+        FaultCommand::Timed(_) | FaultCommand::Heal { .. } => unreachable!("these commands have returned"),
         FaultCommand::LoseDisk { node, .. } => {
             if !storage_node_names(&cluster).contains(node) {
                 return Err(PluginError::NoDisk { node: node.clone() });
@@ -155,16 +159,38 @@ pub(super) fn force_delete_pods(kubectl: &Kubectl, pods: &[String]) -> Result<()
     Ok(())
 }
 
-fn pods_in_zone(cluster: &AuroraCluster, zone: &str) -> Vec<String> {
-    let status = cluster.status.clone().unwrap_or_default();
-    let instances = status.instances.into_iter().map(|one| (one.name, one.zone));
-    let storage = status.storage.nodes.into_iter().map(|one| (one.name, one.zone));
-    let existing = instances.chain(storage).filter(|(_, at)| at.as_deref() == Some(zone));
-    existing.map(|(name, _)| name).collect()
+fn heal(kubectl: &Kubectl, selected: Option<&str>, arguments: &[String]) -> Result<(), PluginError> {
+    let (cluster, targets) = resolve_with_arguments(kubectl, selected, arguments)?;
+    let mut pods = match targets {
+        [] => pod_names(&cluster),
+        _ => timed_faults::resolve_targets(&cluster, targets)?,
+    };
+    let selector = format!("{LABEL_PARTITION}=true,{LABEL_INSTANCE}={}", cluster_name(&cluster));
+    let policies = kubectl.run(&["get", "networkpolicies", "--selector", &selector, "--output=name"]);
+    let mut is_healed = false;
+    for policy in policies.iter().flat_map(|names| names.lines()) {
+        if targets.is_empty() || pods.iter().any(|pod| policy.ends_with(&format!("/{}", policy_name(pod)))) {
+            print_line(kubectl.run(&["delete", policy])?.trim());
+            is_healed = true;
+        }
+    }
+    if cluster.spec.hibernated {
+        pods.clear();
+    }
+    // A user who may only exec into pods can end a fault.
+    if !(timed_faults::end(kubectl, &cluster, &pods)? || is_healed) {
+        policies?;
+        print_line("there is no fault to end");
+    }
+    Ok(())
+}
+
+fn policy_name(pod: &str) -> String {
+    format!("aurora-cut-{pod}")
 }
 
 fn partition_pod(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Result<(), PluginError> {
-    let policy = format!("aurora-cut-{pod}");
+    let policy = policy_name(pod);
     let labels = json!({ LABEL_PARTITION: "true", LABEL_INSTANCE: cluster_name(cluster) });
     let body = json!({
         "apiVersion": "networking.k8s.io/v1",

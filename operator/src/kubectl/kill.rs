@@ -11,7 +11,7 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use super::client::{Kubectl, print_error, print_line};
-use super::cluster::storage_node_names;
+use super::cluster::container_name;
 use super::error::PluginError;
 use super::faults::force_delete_pods;
 
@@ -34,11 +34,9 @@ pub(super) fn kill_pods(
     cluster: &AuroraCluster,
     pods: &[String],
 ) -> Result<(), PluginError> {
-    let storage_nodes = storage_node_names(cluster);
     let (mut targets, mut to_delete) = (Vec::new(), Vec::new());
     for pod in pods {
-        let container = if storage_nodes.contains(pod) { "storage" } else { "instance" };
-        match inspect_container(kubectl, pod, container) {
+        match inspect_container(kubectl, pod, container_name(cluster, pod)) {
             Ok(target) => targets.push(target),
             Err(cause) => {
                 print_error(&format!(

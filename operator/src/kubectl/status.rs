@@ -17,6 +17,8 @@ use super::cluster::{
     resolve_with_pod, resume_if_auto_paused,
 };
 use super::error::PluginError;
+use super::fault_rules::{self, FaultRule};
+use crate::controller::format_error_chain;
 use crate::requests::unique_request_annotation_value;
 
 /// How long to wait for a new writer. This timeout exceeds the operator's own failover timeout.
@@ -37,11 +39,15 @@ pub(super) fn status(
     if clusters.is_empty() {
         return Err(PluginError::NoCluster);
     }
+    let reports = clusters.iter().map(|cluster| (cluster, fault_rules::read(kubectl, cluster)));
     match output {
         OutputFormat::Table => {
-            print_line(&clusters.iter().map(format_status).collect::<Vec<_>>().join("\n\n"))
+            let texts = reports.map(|(cluster, rules)| format_status(cluster) + &format_fault_rules(rules));
+            print_line(&texts.collect::<Vec<_>>().join("\n\n"));
         }
-        OutputFormat::Json => print_json(&clusters.iter().map(to_json).collect()),
+        OutputFormat::Json => {
+            print_json(&reports.map(|(cluster, rules)| to_json(cluster, rules.ok().flatten())).collect());
+        }
     }
     Ok(if clusters.iter().all(is_ready) { ExitCode::SUCCESS } else { ExitCode::from(2) })
 }
@@ -51,13 +57,14 @@ fn is_ready(cluster: &AuroraCluster) -> bool {
 }
 
 /// Returns a cluster's entry in the output of `status -o json`.
-fn to_json(cluster: &AuroraCluster) -> Value {
+fn to_json(cluster: &AuroraCluster, fault_rules: Option<Vec<FaultRule>>) -> Value {
     json!({
         "name": cluster.metadata.name,
         "namespace": cluster.metadata.namespace,
         "mode": cluster.spec.mode,
         "ready": is_ready(cluster),
         "status": cluster.status,
+        "faultRules": fault_rules,
     })
 }
 
@@ -128,7 +135,22 @@ fn format_status(cluster: &AuroraCluster) -> String {
         [one.name.clone(), votes.to_owned(), one.zone.clone().unwrap_or_default()]
     }));
     lines.extend(format_table(&rows));
+    lines.extend(
+        status
+            .faults
+            .iter()
+            .map(|one| format!("  fault: {} is {} until {}", one.node, one.describe(), one.until)),
+    );
     lines.join("\n")
+}
+
+/// Formats the lines that follow [`format_status`].
+fn format_fault_rules(rules: Result<Option<Vec<FaultRule>>, PluginError>) -> String {
+    let line = |FaultRule { rule, hits }| format!("\n  fault rule: {rule} (hits: {hits})");
+    match rules {
+        Ok(rules) => rules.into_iter().flatten().map(line).collect(),
+        Err(error) => format!("\n  fault rules: unknown ({})", format_error_chain(&error)),
+    }
 }
 
 /// Formats rows as lines with aligned columns.

@@ -58,14 +58,14 @@ pub(super) fn trim_line_break(value: &str) -> String {
 
 /// Opens sessions on one instance for as long as its relay runs.
 #[derive(Clone)]
-pub(super) struct Connector {
+pub(crate) struct Connector {
     relay: SocketAddr,
     pub(super) credentials: Credentials,
 }
 
 impl Connector {
     /// Starts the relay to `instance`. Dropping the handle closes all sessions.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         instance: SocketAddr,
         credentials: Credentials,
     ) -> Result<(Connector, AbortOnDropHandle<()>), SqlError> {
@@ -74,7 +74,7 @@ impl Connector {
     }
 
     /// Opens a session with the server's default SQL mode. This call blocks.
-    pub(super) fn connect_for_script(&self) -> Result<Conn, SqlError> {
+    pub(crate) fn connect_for_script(&self) -> Result<Conn, SqlError> {
         let credentials = &self.credentials;
         let ca_certificates =
             credentials.server_certificate.as_ref().and(credentials.ca_certificates.clone());

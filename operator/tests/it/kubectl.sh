@@ -10,6 +10,8 @@ case $* in
   'get pod '*) [ ! -e pod ] || cat pod ;;
   'exec '*' cat /proc/1/status') cat process-status ;;
   'exec '*' kill -QUIT 1') echo '{}' >pod ;;
+  'exec '*' fault '*) [ ! -e "$2.error" ] && cat fault-output || ! cat "$2.error" >&2 ;;
+  'get networkpolicies '*) cat policies ;;
   'get pvc '*) cat claims ;;
   'get '*) echo '{"items": []}' ;;
   'port-forward '*)

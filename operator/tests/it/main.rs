@@ -4,3 +4,4 @@ mod fake_kubectl;
 mod kill;
 mod port_forward;
 mod refusals;
+mod timed_faults;

@@ -36,6 +36,9 @@
 //! - `POST /v1/snapshot` with a [`SnapshotRequest`] makes an archive create or delete a snapshot. It responds
 //!   like the previous route, and requires the administrator's credentials.
 //!
+//! While a [`Fault`] keeps a node down or frozen, its status has only its identity and that fault, and the other
+//! routes return `503`.
+//!
 //! Unknown fields are ignored and missing fields get their defaults, so that either side can be upgraded
 //! first. Field names are part of a release, both in JSON and in Rust (`crds` re-exports these types), so
 //! they never change.
@@ -44,6 +47,10 @@
 pub mod client;
 mod cluster_and_tls_modes;
 pub mod command;
+mod duration;
+mod fault;
+#[cfg(feature = "cli")]
+pub mod fault_command;
 mod raw_request;
 mod requests;
 mod settings;
@@ -51,6 +58,8 @@ mod status;
 mod write_diagnostics;
 
 pub use cluster_and_tls_modes::{ClusterMode, NodeTlsMode};
+pub use duration::parse_duration;
+pub use fault::{FAULT_DURATION_MAX, FAULT_FILE_VARIABLE, Fault, FaultKind};
 pub use requests::{
     AddressHints, BaseBackupRequest, InstanceSettings, PauseRequest, RestorePointRequest, SnapshotRequest,
     StepDownRequest, basic_authorization, key_authorization,

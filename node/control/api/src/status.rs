@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterMode, InstanceSettings, NodeTlsMode, SettingsGeneration};
+use crate::{ClusterMode, Fault, InstanceSettings, NodeTlsMode, SettingsGeneration};
 
 /// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -16,6 +16,17 @@ pub enum NodeStatus {
     Storage(StorageStatus),
     /// The status of an archive.
     Archive(ArchiveStatus),
+}
+
+impl NodeStatus {
+    /// Returns the node's simulated fault.
+    pub fn fault(&self) -> Option<Fault> {
+        match self {
+            NodeStatus::Instance(status) => status.fault,
+            NodeStatus::Storage(status) => status.fault,
+            NodeStatus::Archive(_) => None,
+        }
+    }
 }
 
 /// The status that an instance reports.
@@ -80,6 +91,9 @@ pub struct InstanceStatus {
     /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub between_nodes: Option<NodeTlsMode>,
+    /// The simulated fault that the node has applied to itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<Fault>,
 }
 
 /// The status that a storage node reports.
@@ -123,6 +137,9 @@ pub struct StorageStatus {
     /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub between_nodes: Option<NodeTlsMode>,
+    /// The simulated fault that the node has applied to itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<Fault>,
 }
 
 /// The status that an archive reports. All times are in milliseconds since the Unix epoch.
@@ -268,7 +285,7 @@ pub enum Role {
 #[serde(rename_all = "snake_case")]
 pub enum InstanceState {
     /// The instance is waiting to connect to a read quorum of storage nodes, or to learn the latest committed
-    /// state from them.
+    /// state from them. A former writer also has this state while it refuses clients after its demotion.
     #[default]
     Starting,
     /// The instance is becoming a writer: it opens the volume and commits or aborts the transactions that the

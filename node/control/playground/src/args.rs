@@ -10,6 +10,7 @@ use crds::target_time::TargetTime;
 use crate::dns_names::Domain;
 use crate::fault_test::TestArgs;
 use crate::object_store::RestoreFromStoreArgs;
+use crate::timed_faults::BreakCommand;
 use crate::verify::VerifyArgs;
 
 const EXAMPLES: &str = "\
@@ -114,6 +115,12 @@ pub(crate) enum PlaygroundCommand {
     /// Erase a storage node's disk. The node restarts and copies the data from the other storage nodes.
     #[command(after_help = "Example:\n  borealis-node playground lose-disk shop-storage-3")]
     LoseDisk(ProcessTargetArgs),
+    /// Keep nodes down, freeze them or isolate them for a time, as `kubectl aurora break` does.
+    #[command(subcommand)]
+    #[command(
+        after_help = "Examples:\n  borealis-node playground break freeze writer --for 30s\n  borealis-node playground break isolate zone-2 --direction inbound\n  borealis-node playground break heal"
+    )]
+    Break(BreakCommand),
     /// Switch the writer role over to a replica (single-master mode), and report the new writer.
     #[command(
         after_help = "Examples:\n  borealis-node playground failover\n  borealis-node playground failover shop-1"

@@ -204,6 +204,12 @@ impl DataDir {
     pub(crate) fn run_dir(&self) -> PathBuf {
         self.root.join("run")
     }
+    fn faults_dir(&self) -> PathBuf {
+        self.run_dir().join("faults")
+    }
+    pub(crate) fn fault_file(&self, name: &str) -> PathBuf {
+        self.faults_dir().join(format!("{name}.json"))
+    }
     pub(crate) fn pid_file(&self, name: &str) -> PathBuf {
         self.run_dir().join(format!("{name}.pid"))
     }
@@ -241,6 +247,10 @@ impl DataDir {
         // playground's.
         let dir_lock = self.try_lock()?;
         ["storage", "logs", "run"].into_iter().try_for_each(|dir| create(&self.root.join(dir)))?;
+        // Faults do not outlast the playground's run.
+        let faults = self.faults_dir();
+        ignore_not_found(fs::remove_dir_all(&faults)).map_err(DataDirError::io("remove", &faults))?;
+        create(&faults)?;
         self.finish_disk_replacement()?;
         Ok(dir_lock)
     }

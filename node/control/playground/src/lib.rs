@@ -51,6 +51,7 @@ mod startup_progress;
 mod status;
 mod status_watch;
 mod supervisor;
+mod timed_faults;
 mod up;
 mod verify;
 mod web_console;
@@ -210,6 +211,7 @@ pub fn run(
         PlaygroundCommand::Pause(args) => process(ProcessAction::Pause, args),
         PlaygroundCommand::Resume(args) => process(ProcessAction::Resume, args),
         PlaygroundCommand::LoseDisk(args) => process(ProcessAction::LoseDisk, args),
+        PlaygroundCommand::Break(command) => timed_faults::run(&data_dir()?, command),
         PlaygroundCommand::Failover { target } => failover::fail_over(&data_dir()?, target.as_deref()),
         PlaygroundCommand::EndSimulation => send(ControlRequest::EndSimulation),
         PlaygroundCommand::Realism { settings } => send(ControlRequest::Realism(settings.clone())),

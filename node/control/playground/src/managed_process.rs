@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::names::Component;
-use node_api::{NodeStatus, SettingsStatus};
+use node_api::{Fault, FaultKind, NodeStatus, SettingsStatus};
 use node_mysql::HandoffSender;
 use rustix::process::Signal;
 use tokio::task::AbortHandle;
@@ -66,8 +66,9 @@ pub(crate) struct RunningProcess {
     pub(crate) paused: bool,
     /// Set while a command is stopping the process.
     pub(crate) stop_reason: Option<StopReason>,
-    /// The last status that the process reported.
+    /// The last status that the process reported while no fault stopped it.
     pub(crate) status: Option<NodeStatus>,
+    pub(crate) fault: Option<Fault>,
     /// Whether the process has been ready at least once.
     pub(crate) was_ready: bool,
     /// Hands client sockets to the instance, if an endpoint routes to it.
@@ -76,6 +77,14 @@ pub(crate) struct RunningProcess {
 }
 
 impl RunningProcess {
+    pub(crate) fn has_fault(&self, kind: FaultKind) -> bool {
+        self.fault.is_some_and(|fault| fault.kind == kind)
+    }
+
+    pub(crate) fn is_frozen(&self) -> bool {
+        self.paused || self.has_fault(FaultKind::Freeze)
+    }
+
     /// Kills the process or asks it to shut down gracefully, depending on the reason.
     pub(crate) fn terminate(&mut self, stop_reason: StopReason) {
         self.stop_reason = Some(stop_reason);
@@ -182,8 +191,15 @@ impl NodeProcess {
         let reported = self.ineffective_parameters();
         let LifecycleState::Running(running) = &mut self.state else { return false };
         running.was_ready |= is_ready(status.as_ref());
-        let changed = running.status != status;
-        running.status = status;
+        let fault = status.as_ref().and_then(NodeStatus::fault);
+        let status = match fault.map(|fault| fault.kind) {
+            // A frozen process keeps its last status, as one that `pause` has stopped does.
+            Some(FaultKind::Freeze) => running.status.clone(),
+            Some(FaultKind::KeepDown) => None,
+            _ => status,
+        };
+        let changed = (&running.status, running.fault) != (&status, fault);
+        (running.status, running.fault) = (status, fault);
         // Log the instance's parameter warnings again here, because a container shows only the supervisor's
         // log.
         for (parameter, warning) in self.ineffective_parameters() {
@@ -215,7 +231,8 @@ impl NodeProcess {
     /// Returns the state shown by `status`.
     pub(crate) fn process_state(&self) -> ProcessState {
         match &self.state {
-            LifecycleState::Running(running) if running.paused => ProcessState::Paused,
+            LifecycleState::Running(running) if running.is_frozen() => ProcessState::Paused,
+            LifecycleState::Running(running) if running.has_fault(FaultKind::KeepDown) => ProcessState::Dead,
             LifecycleState::Running(running) if is_ready(running.status.as_ref()) => ProcessState::Ready,
             LifecycleState::Running(running) if running.was_ready => ProcessState::Unready,
             LifecycleState::Running(_) => ProcessState::Starting,

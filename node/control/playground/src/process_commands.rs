@@ -27,10 +27,11 @@ pub enum ProcessTargetError {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Process<'a> {
-    name: &'a str,
-    zone: Option<&'a str>,
-    state: ProcessState,
+pub(crate) struct Process<'a> {
+    pub(crate) name: &'a str,
+    /// `None` for the archive.
+    pub(crate) zone: Option<&'a str>,
+    pub(crate) state: ProcessState,
     has_disk: bool,
 }
 
@@ -56,7 +57,7 @@ pub(crate) fn find_writer(report: &StatusReport) -> Result<&InstanceReport, Proc
 
 /// Resolves process names, zones and `writer` to distinct processes. The writer comes last, so that a replica
 /// that is also a target cannot be promoted in between.
-fn resolve_targets<'a>(
+pub(crate) fn resolve_targets<'a>(
     report: &'a StatusReport,
     action: ProcessAction,
     targets: &[String],
@@ -109,7 +110,8 @@ pub(crate) fn apply_to_targets(
         let started = Instant::now();
         let response = send_request(layout, &ControlRequest::Process(action, name.to_owned()))?;
         let writer = report.writer().filter(|writer| writer.name == name);
-        let was_running = !matches!(state, ProcessState::Dead | ProcessState::Stopped);
+        let was_running =
+            !matches!(state, ProcessState::Dead | ProcessState::Stopped) || report.faults.contains_key(name);
         let verb = match action {
             ProcessAction::Kill if was_running => Some("Killed"),
             ProcessAction::Stop if was_running => Some("Stopped"),

@@ -14,7 +14,7 @@ use crds::validate::ValidatedCluster;
 use node_api::command::{
     AdminUser, InstanceCommand, InstanceIdentity, NodeOptions, NodeTlsOptions, StorageCommand,
 };
-use node_api::{SETTINGS_GENERATION_VARIABLE, SettingsGeneration};
+use node_api::{FAULT_FILE_VARIABLE, SETTINGS_GENERATION_VARIABLE, SettingsGeneration};
 use node_mysql::{HandoffReceiver, HandoffSender};
 use tokio::sync::watch;
 
@@ -174,6 +174,7 @@ impl ClusterSetup {
         };
         let NodeProcess { name, number, tier, address, client_address, .. } = node_process;
         let mut command = Command::new(&self.binary);
+        command.env(FAULT_FILE_VARIABLE, layout.fault_file(name));
         if args.container.is_some() {
             command.env(MEMORY_SHARE_VARIABLE, self.memory_share(node_process.component));
         }

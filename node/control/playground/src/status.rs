@@ -8,7 +8,8 @@ use std::fmt::Write;
 pub(crate) use console::cluster_view::NodeState as ProcessState;
 use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
-use node_api::{ObjectStoreStatus, Role};
+use crds::target_time::format_unix_ms;
+use node_api::{Fault, ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};
 
 use self::health::Health;
@@ -39,6 +40,9 @@ pub(crate) struct StatusReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "cuts")]
     pub(crate) partitions: Option<Vec<PartitionReport>>,
+    /// The faults that `break` has started, by the name of their node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) faults: BTreeMap<String, Fault>,
     /// Entries for the hosts file, with `up --domain`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hosts: Vec<HostEntry>,
@@ -272,13 +276,24 @@ impl StatusReport {
                 one.last_error.iter().chain(store).map(|text| format!("{}: {text}\n", one.name)).collect();
         }
         format!(
-            "{}\n\n{}\n{}{}{}",
+            "{}\n\n{}\n{}{}{}{}",
             self.health(),
             self.format_endpoints(),
             format_columns(&rows),
             errors,
+            self.format_faults(),
             self.format_partitions()
         )
+    }
+
+    fn format_faults(&self) -> String {
+        let mut rows = vec![["FAULT", "NODE", "UNTIL"].map(str::to_owned)];
+        rows.extend(
+            self.faults
+                .iter()
+                .map(|(name, fault)| [fault.kind.to_string(), name.clone(), format_unix_ms(fault.until)]),
+        );
+        if self.faults.is_empty() { String::new() } else { format!("\n{}", format_columns(&rows)) }
     }
 
     fn format_partitions(&self) -> String {
@@ -393,6 +408,7 @@ pub(crate) mod tests {
             users: BTreeMap::new(),
             applying_setup: false,
             partitions: None,
+            faults: BTreeMap::new(),
             hosts: Vec::new(),
             custom_endpoints: Vec::new(),
             archive: None,

@@ -42,7 +42,7 @@ use crate::sql_setup::{SetupError, SqlSetup};
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::StatusReport;
 use crate::status_watch::watch_node_status;
-use crate::web_console;
+use crate::{timed_faults, web_console};
 
 /// How long to wait for killed processes to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -373,6 +373,7 @@ impl Supervisor {
             paused: false,
             stop_reason: None,
             status: None,
+            fault: None,
             was_ready: false,
             handoff,
             status_watch,
@@ -405,6 +406,10 @@ impl Supervisor {
         let waiting = std::mem::take(&mut node_process.exit_waiters);
         let (name, run) = (node_process.name.clone(), node_process.incarnation);
         match restart {
+            Some(pause) if timed_faults::is_kept_down(&self.setup.layout, &name) => {
+                info!(process = name, "a simulated fault has crashed a cluster process");
+                self.schedule_event(pause, SupervisorEvent::RestartDue { run });
+            }
             Some(pause) => {
                 let last_log_lines = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
                 warn!(process = name, how, last_log_lines, restart_in = ?pause, "a cluster process exited unexpectedly and will be restarted");

@@ -145,6 +145,7 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
         zone: node_process.zone(),
         state: node_process.process_state(),
         status: node_process.running().and_then(|running| running.status.clone()),
+        fault: node_process.running().and_then(|running| running.fault),
         instance: node_process.component == Component::Instance,
         http: node_process.http_address(),
     });

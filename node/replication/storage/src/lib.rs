@@ -30,6 +30,7 @@ mod feed;
 mod format_versions;
 mod inbox;
 mod instance_connections;
+pub mod isolation;
 mod lock_service;
 mod membership;
 pub mod memory;

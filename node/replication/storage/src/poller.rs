@@ -21,6 +21,7 @@ use rustix::io::Errno;
 use tokio::sync::oneshot;
 
 use crate::driver::DriverError;
+use crate::isolation::{self, Traffic};
 use crate::node::StorageError;
 use crate::transport::{PolledReceiver, ReadOutcome, TransportError};
 
@@ -83,14 +84,15 @@ impl ConnectionPoller {
         Ok(ConnectionPoller { epoll, stop, readers: Mutex::default() })
     }
 
-    /// Passes the connection's requests to `dispatch` on the network threads, until `dispatch` pauses the
-    /// connection or the connection ends. `dispatch` must not block.
+    /// Passes the connection's requests to `dispatch` on the network threads, until `dispatch` or a simulated
+    /// partition pauses the connection, or the connection ends. `dispatch` must not block.
     pub(crate) async fn read_until_paused(
         &self,
         ConnectionId(token): ConnectionId,
         receiver: PolledReceiver<Request>,
         dispatch: impl FnMut(Vec<Request>) -> ReadFlow + Send + 'static,
     ) -> ReadResult {
+        isolation::wait_until_open(Traffic::Inbound).await;
         let (result, finished) = oneshot::channel();
         let slot = Arc::new(ReaderSlot::default());
         self.readers.lock().insert(token, slot.clone());
@@ -135,8 +137,13 @@ impl ConnectionPoller {
         let Some(slot) = self.readers.lock().get(&token).cloned() else { return };
         let mut slot = slot.lock();
         let Some(reader) = &mut *slot else { return };
-        let (requests, outcome) = reader.receiver.read(scratch, is_closing);
-        let end = match (outcome, (reader.dispatch)(requests)) {
+        let (outcome, flow) = if isolation::is_blocked(Traffic::Inbound) {
+            (ReadOutcome::Yielded, ReadFlow::Pause)
+        } else {
+            let (requests, outcome) = reader.receiver.read(scratch, is_closing);
+            (outcome, (reader.dispatch)(requests))
+        };
+        let end = match (outcome, flow) {
             (ReadOutcome::Ended(end), _) => Some(end),
             (_, ReadFlow::Pause) => None,
             (ReadOutcome::Drained, ReadFlow::Continue) => return,

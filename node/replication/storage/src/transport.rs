@@ -47,6 +47,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::address_hints;
 use crate::certificates::{Certificates, NodeRole};
+use crate::isolation::{self, Traffic};
 
 mod polled;
 mod tls;
@@ -161,8 +162,8 @@ struct OutboxState {
     bulk: VecDeque<(u8, Bytes)>,
     bulk_bytes: usize,
     bulk_offset: usize,
-    /// Whether the socket's buffer is full, in which case the connection's writer task sends the remaining
-    /// data.
+    /// Whether the socket's buffer is full or a simulated partition blocks it, in which case the connection's writer
+    /// task sends the remaining data.
     would_block: bool,
     /// A sender is waiting for the outbox to drain.
     has_waiter: bool,
@@ -266,7 +267,7 @@ impl Outbox {
                 self.wake_writer.notified().await;
                 continue;
             };
-            socket.writable().await;
+            isolation::run_while_open(Traffic::Outbound, socket.writable()).await;
             let mut queued = self.queued.lock();
             queued.would_block = false;
             self.flush(&mut queued);
@@ -274,6 +275,11 @@ impl Outbox {
     }
     /// Writes as much queued data as the socket accepts.
     fn flush(&self, queued: &mut OutboxState) {
+        let is_isolated = isolation::is_blocked(Traffic::Outbound);
+        if is_isolated && !queued.would_block {
+            queued.would_block = true;
+            self.wake_writer.notify_one();
+        }
         while !queued.would_block && !queued.shut_down {
             if queued.write_buffer.is_empty() {
                 if queued.handshaking && queued.closed {
@@ -314,7 +320,7 @@ impl Outbox {
                 }
             }
         }
-        if queued.closed && queued.bytes() == 0 && !queued.shut_down {
+        if queued.closed && queued.bytes() == 0 && !queued.shut_down && !is_isolated {
             queued.shut_down = true;
             queued.socket.shut_down();
             self.wake_writer.notify_one();
@@ -518,7 +524,7 @@ impl<M: Wire> Receiver<M> {
         };
         bytes.reserve(if self.parts.is_empty() { READ_BYTES } else { PART_BYTES });
         let socket = self.socket.as_mut().expect("a polled receiver never reads asynchronously");
-        let count = socket.read_buf(bytes).await?;
+        let count = isolation::run_while_open(Traffic::Inbound, socket.read_buf(bytes)).await?;
         self.bytes_since_yield += count;
         if self.tls.is_some() && count > 0 {
             self.decrypt_received()?;
@@ -646,7 +652,7 @@ pub async fn connect_stream<S: Wire, R: Wire>(
     let failed =
         |error| TransportError::from_io(error, |error| TransportError::Connect(address.to_owned(), error));
     let open = async {
-        let stream = stream.await.map_err(failed)?;
+        let stream = isolation::run_while_open(Traffic::Both, stream).await.map_err(failed)?;
         let (sender, mut receiver) = open::<S, R>(stream, &[], None).map_err(failed)?;
         while receiver.buffer.len() < GREETING.len() {
             if receiver.fill_buffer().await.map_err(failed)? == 0 {
@@ -695,7 +701,7 @@ pub async fn serve<S: Wire, R>(
     }
     loop {
         let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+            accepted = isolation::run_while_open(Traffic::Both, listener.accept()) => accepted,
             () = shutdown.cancelled() => return,
         };
         let opened = accepted

@@ -10,6 +10,7 @@
 //! connection. Otherwise a connection pool would keep getting error 1290 without noticing that the writer has moved.
 
 mod client_activity;
+mod demotion;
 mod settings_task;
 
 use std::net::SocketAddr;
@@ -27,6 +28,7 @@ use node_storage::certificates::Certificates;
 use node_storage::memory;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -35,6 +37,7 @@ use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ServerErr
 use crate::settings::SettingsManager;
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{self, VolumeHandle, VolumeStatus};
+use demotion::Demotion;
 use settings_task::SettingsTask;
 
 pub use client_activity::{ClientActivity, ClientSessionGuard};
@@ -78,6 +81,8 @@ pub struct InstanceConfig {
     /// The database that a writer creates before it becomes ready. Empty for none.
     pub database: String,
     pub cache_bytes: usize,
+    /// How long the cluster endpoint may keep leading to a former writer after another one is promoted.
+    pub endpoint_delay: Duration,
     /// The parameters to use unless the volume has newer ones.
     pub parameters: Vec<(String, String)>,
     /// The generation of `parameters` and `tier`.
@@ -110,6 +115,8 @@ pub struct InstanceReport {
     /// Seconds since the last client session ended, or 0 while one is open.
     pub idle_seconds: u64,
     pub refuses_clients: bool,
+    /// Whether this former writer refuses clients until the cluster endpoint has moved.
+    pub is_demoted: bool,
     /// On a writer, the number of tables that must still be rebuilt in the current format.
     pub outdated_tables: usize,
     /// On a writer, a message for each table that needs a user's repair.
@@ -124,7 +131,8 @@ pub struct InstanceReport {
 impl InstanceReport {
     /// Returns whether the instance is ready to execute statements.
     pub fn is_ready(&self, mode: ClusterMode) -> bool {
-        self.listen.is_some() && can_serve(mode, &self.volume) && self.database_ready && !self.stopping
+        let accepts_clients = self.listen.is_some() && !self.is_demoted && !self.stopping;
+        accepts_clients && can_serve(mode, &self.volume) && self.database_ready
     }
 }
 
@@ -291,7 +299,7 @@ impl RunningInstance {
         let mut status = self.volume.status();
         let mut server: Option<Arc<MysqlServer>> = None;
         let (mut writing, mut writer) = (false, None);
-        let mut since = Instant::now();
+        let (mut since, mut demotion) = (Instant::now(), Demotion::default());
         let mut announcement = ForwardingAddressState::Unpublished;
         let mut database_setup = DatabaseSetup::Needed { since: None, not_before: Instant::now() };
         let mut settings_task = SettingsTask::new();
@@ -308,13 +316,7 @@ impl RunningInstance {
                 && writing != now.writer_slot.is_some()
             {
                 (writing, since) = (now.writer_slot.is_some(), Instant::now());
-                if writing && now.takeover.as_ref().is_some_and(|takeover| takeover.from.is_some()) {
-                    server.on_promotion();
-                }
-                server.set_writer(writing);
-                if !writing {
-                    server.close_all();
-                }
+                demotion = self.change_role(server, &now);
                 announcement = ForwardingAddressState::Unpublished;
             }
             if let Some(server) = &server
@@ -323,6 +325,8 @@ impl RunningInstance {
                 writer.clone_from(&now.writer);
                 server.on_writer_changed();
             }
+            let refuses_until =
+                server.as_ref().and_then(|server| self.refuse_if_demoted(server, &now, &mut demotion));
             if let Some(server) = &server
                 && writing
                 && self.config.mode == ClusterMode::SingleMaster
@@ -345,6 +349,7 @@ impl RunningInstance {
                 changed = status.changed() => if changed.is_err() { break },
                 () = database_setup.wait_for_attempt() => {}
                 () = settings_task.wait_for_attempt() => {}
+                () = sleep_until(refuses_until.unwrap_or(since).into()), if refuses_until.is_some() => {}
                 _ = every.tick() => {}
             }
         }
@@ -356,6 +361,41 @@ impl RunningInstance {
         );
         self.shutdown(server, writing).await;
         Ok(())
+    }
+
+    /// Makes the server a writer or a replica.
+    fn change_role(&self, server: &MysqlServer, now: &VolumeStatus) -> Demotion {
+        if now.writer_slot.is_some() {
+            if now.takeover.as_ref().is_some_and(|takeover| takeover.from.is_some()) {
+                server.on_promotion();
+            }
+            server.set_writer(true);
+            return Demotion::default();
+        }
+        let follows_writer = self.config.mode == ClusterMode::SingleMaster
+            && server.simulated_delays().stale_endpoint.is_zero();
+        let delay = if follows_writer { self.config.endpoint_delay } else { Duration::ZERO };
+        server.activity().set_demoted(!delay.is_zero());
+        server.set_writer(false);
+        server.close_all();
+        Demotion::start(delay, Instant::now())
+    }
+
+    /// Refuses clients while the cluster endpoint may lead to this former writer, and returns until when.
+    fn refuse_if_demoted(
+        &self,
+        server: &MysqlServer,
+        now: &VolumeStatus,
+        demotion: &mut Demotion,
+    ) -> Option<Instant> {
+        let has_successor = now.writer.as_ref().is_some_and(|(name, _)| *name != self.config.name);
+        let must_close = has_successor && demotion.record_successor(Instant::now());
+        let until = demotion.refuses_until(Instant::now());
+        server.activity().set_demoted(until.is_some());
+        if must_close {
+            server.close_all();
+        }
+        until
     }
 
     /// Starts the MySQL server, unless the cluster's settings must be read first.
@@ -398,6 +438,7 @@ impl RunningInstance {
             connections: server.map_or(0, MysqlServer::connections),
             idle_seconds: server.and_then(|one| one.activity().idle_time()).map_or(0, |idle| idle.as_secs()),
             refuses_clients: server.is_some_and(|one| one.activity().refuses_clients()),
+            is_demoted: server.is_some_and(|one| one.activity().is_demoted()),
             outdated_tables: server.filter(|_| writes).map_or(0, MysqlServer::outdated_tables),
             table_warnings: server.filter(|_| writes).map(MysqlServer::table_warnings).unwrap_or_default(),
             database_ready: prepared,

@@ -6,6 +6,7 @@
 //!   with what its peers had when it started. A pod that fails to start therefore halts the rollout.
 //! - An outdated pod that is unhealthy is replaced first. This costs no availability, and lets a corrected
 //!   image reach the pod that the wrong image broke.
+//! - No pod is replaced during a simulated fault, because the replacement would end that fault.
 
 use crds::cluster::ClusterMode;
 use crds::names::Component;
@@ -99,6 +100,11 @@ fn next_action<'a>(
         // Do not evict a pod while its StatefulSet is being recreated, because nothing would replace the pod
         // until then.
         return RolloutAction::Wait("waiting for the storage StatefulSet to be recreated".to_owned());
+    }
+    let instances = observed.instances.iter().map(|one| (&one.name, &one.node));
+    let mut nodes = instances.chain(observed.storage.iter().map(|one| (&one.name, &one.node)));
+    if let Some((name, _)) = nodes.find(|(_, node)| node.fault.is_some()) {
+        return RolloutAction::Wait(format!("waiting for the simulated fault of {name} to end"));
     }
     let replaceable =
         |member: &&RolloutPod| !member.up_to_date && member.pod.is_some_and(|pod| !pod.deleting);

@@ -84,6 +84,8 @@ impl StatusReport {
         if self.partitions.as_ref().is_some_and(|partitions| !partitions.is_empty()) {
             problems.push(" A network partition is active.".to_owned());
         }
+        problems
+            .extend(self.faults.iter().map(|(name, fault)| format!(" {name} is {}.", fault.kind.describe())));
         let rejecting = self.storage.iter().filter(|node| node.write_error.is_some());
         problems.extend(rejecting.map(|node| format!(" {} rejects writes.", node.name)));
         let archive = self.archive.iter().filter(|archive| archive.state != ProcessState::Ready);

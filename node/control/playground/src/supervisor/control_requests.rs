@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crds::names::Component;
 use node_api::client::{ClientError, NodeClient};
-use node_api::{StepDownRequest, basic_authorization};
+use node_api::{FaultKind, StepDownRequest, basic_authorization};
 use rustix::process::Signal;
 use tracing::info;
 
@@ -14,8 +14,8 @@ use crate::control::{ControlReplyTarget, ControlRequest, ControlResponse, Proces
 use crate::failover::check_switchover;
 use crate::fault_proxy::{PartitionError, ProxyNetwork};
 use crate::managed_process::{LifecycleState, RunningProcess, StopReason};
-use crate::process;
 use crate::status::{Credentials, ProcessState};
+use crate::{process, timed_faults};
 
 /// How long an instance may take to commit the end of the fault rules.
 const END_SIMULATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -125,7 +125,13 @@ impl Supervisor {
 
     /// Applies an action to a process. Returns `None` if the response must wait for the process to exit.
     pub(super) fn apply_action(&mut self, action: ProcessAction, index: usize) -> Option<ControlResponse> {
+        let has_fault = |kind| self.setup.processes[index].running().is_some_and(|one| one.has_fault(kind));
         let response = match action {
+            ProcessAction::Start if has_fault(FaultKind::KeepDown) => self.end_fault(index, "started"),
+            ProcessAction::Resume if has_fault(FaultKind::Freeze) => {
+                self.set_paused(index, false);
+                self.end_fault(index, "resumed")
+            }
             ProcessAction::Start => self.start_process_on_request(index),
             ProcessAction::Kill => return self.stop_process_on_request(index, StopReason::Killed),
             ProcessAction::Stop => return self.stop_process_on_request(index, StopReason::Stopped),
@@ -134,6 +140,14 @@ impl Supervisor {
             ProcessAction::LoseDisk => return self.lose_disk(index),
         };
         Some(response)
+    }
+
+    fn end_fault(&self, index: usize, verb: &str) -> ControlResponse {
+        let name = &self.setup.processes[index].name;
+        match timed_faults::end_fault(&self.setup.layout, name) {
+            Ok(()) => ControlResponse::Success(format!("{name} {verb}")),
+            Err(error) => ControlResponse::Rejected(crate::error_chain(&error)),
+        }
     }
 
     fn start_process_on_request(&mut self, index: usize) -> ControlResponse {

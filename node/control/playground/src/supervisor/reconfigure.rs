@@ -131,6 +131,9 @@ impl Supervisor {
         let Some(index) = self.setup.processes.iter().position(found) else {
             return Err(ControlResponse::Rejected(format!("instance {name} not found")));
         };
+        // A fault would otherwise apply to a new instance with the same name.
+        crate::timed_faults::end_fault(&self.setup.layout, name)
+            .map_err(|error| ControlResponse::Rejected(crate::error_chain(&error)))?;
         let node_process = &mut self.setup.processes[index];
         match node_process.running_mut() {
             Some(running) => {

@@ -128,6 +128,13 @@ impl Supervisor {
     }
 
     pub(super) fn restore(&mut self, name: String, label: String, force: bool, reply_to: ControlReplyTarget) {
+        if let Some(node) =
+            self.setup.processes.iter().find(|one| one.running().is_some_and(|one| one.fault.is_some()))
+        {
+            let heal = self.setup.layout.command_hint("break heal");
+            let text = format!("{} has a simulated fault: end it first with {heal}", node.name);
+            return self.respond(reply_to, ControlResponse::Rejected(text));
+        }
         self.restoring = true;
         let processes = &self.setup.processes;
         let names =

@@ -1,11 +1,12 @@
 //! Publishes the cluster's state to the endpoints, the console and waiting control requests.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crds::cluster::ClusterMode;
 use crds::names::Component;
-use node_api::{NodeStatus, Role};
+use node_api::{Fault, NodeStatus, Role};
 use tracing::{info, warn};
 
 use super::archive::ArchiverProcess;
@@ -133,6 +134,7 @@ impl Supervisor {
             storage: Vec::new(),
             console: self.setup.console.url(),
             partitions: self.setup.network.as_ref().map(ProxyNetwork::partitions),
+            faults: self.faults(),
             hosts: self.host_entries(),
             custom_endpoints: Vec::new(),
             auto_pause: self.auto_pause_report(),
@@ -178,6 +180,11 @@ impl Supervisor {
         report
     }
 
+    fn faults(&self) -> BTreeMap<String, Fault> {
+        let processes = self.setup.processes.iter();
+        processes.filter_map(|one| Some((one.name.clone(), one.running()?.fault?))).collect()
+    }
+
     /// Returns the writers' warnings about tables, each of them once.
     fn table_warnings(&self) -> Vec<String> {
         let mut all = Vec::new();
@@ -221,7 +228,7 @@ fn observe_instances(processes: &[NodeProcess]) -> Vec<ObservedInstance<'_>> {
             Some(NodeStatus::Storage(_) | NodeStatus::Archive(_)) | None => None,
         };
         let backend = RouteTarget { name: node_process.name.clone(), handoff };
-        Some(ObservedInstance { backend, paused: running.paused, status })
+        Some(ObservedInstance { backend, paused: running.is_frozen(), status })
     });
     observed.collect()
 }

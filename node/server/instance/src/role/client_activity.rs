@@ -1,7 +1,7 @@
 //! Tracks how long an instance has had no client session, and refuses new sessions once the cluster is about to
-//! pause (docs/rfcs/0022-auto-pause.md).
+//! pause (docs/rfcs/0022-auto-pause.md), or just after a demotion.
 //!
-//! Invariant: the instance never refuses clients while a client session is open, because one lock covers both.
+//! Invariant: the instance never refuses clients for a pause while a client session is open, because one lock covers both.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +19,7 @@ struct ActivityState {
     sessions: usize,
     last_closed: Instant,
     refuses_clients: bool,
+    is_demoted: bool,
 }
 
 /// Counts as an open client session until it is dropped.
@@ -26,7 +27,12 @@ pub struct ClientSessionGuard(Arc<ClientActivity>);
 
 impl Default for ClientActivity {
     fn default() -> ClientActivity {
-        let state = ActivityState { sessions: 0, last_closed: Instant::now(), refuses_clients: false };
+        let state = ActivityState {
+            sessions: 0,
+            last_closed: Instant::now(),
+            refuses_clients: false,
+            is_demoted: false,
+        };
         ClientActivity(Mutex::new(state))
     }
 }
@@ -47,10 +53,14 @@ impl ClientActivity {
         self: &Arc<Self>,
         attributes: &[(String, String)],
     ) -> Result<Option<ClientSessionGuard>, MysqlError> {
+        let mut state = self.0.lock();
+        if state.is_demoted {
+            let text = "This instance has just lost the writer role; connect again in a moment";
+            return Err(MysqlError::new(1053, "08S01", text));
+        }
         if attributes.iter().any(|(name, _)| name == INTERNAL_ATTRIBUTE) {
             return Ok(None);
         }
-        let mut state = self.0.lock();
         if state.refuses_clients {
             let text = "The cluster is pausing; connect through one of its endpoints to resume it";
             return Err(MysqlError::new(1053, "08S01", text));
@@ -75,6 +85,15 @@ impl ClientActivity {
         let mut state = self.0.lock();
         state.refuses_clients |= state.idle_time().is_some_and(|idle| idle >= idle_time);
         state.refuses_clients
+    }
+
+    /// Sets whether all new sessions are refused because the cluster endpoint may still lead to this former writer.
+    pub(super) fn set_demoted(&self, is_demoted: bool) {
+        self.0.lock().is_demoted = is_demoted;
+    }
+
+    pub(super) fn is_demoted(&self) -> bool {
+        self.0.lock().is_demoted
     }
 
     /// Accepts new client sessions again.

@@ -19,6 +19,7 @@ use node_sql::session::{ForwardedStatementHandler, SessionInterrupt, SessionMana
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_storage::certificates::{Certificates, NodeRole};
+use node_storage::isolation::{self, Traffic};
 
 use super::backend::to_mysql_error;
 
@@ -44,6 +45,7 @@ impl ForwardingConnections {
         ForwardingConnections { next: AtomicU64::default(), open: Mutex::default(), certificates }
     }
     fn connect(&self, endpoint: &WriteForwardingEndpoint) -> Result<PeerConnection, PeerError> {
+        check_not_isolated()?;
         let connect = |tls| {
             PeerConnection::connect(
                 &endpoint.address,
@@ -87,6 +89,13 @@ impl ForwardingConnections {
     /// Closes all connections after a writer change, because the old writer may never respond or disconnect.
     pub(super) fn close_all(&self) {
         self.open.lock().values().for_each(PeerShutdownHandle::shutdown);
+    }
+}
+
+fn check_not_isolated() -> Result<(), PeerError> {
+    match isolation::is_blocked(Traffic::Both) {
+        true => Err(PeerError::ConnectionLost(ErrorKind::HostUnreachable.into())),
+        false => Ok(()),
     }
 }
 
@@ -146,6 +155,7 @@ impl WriteForwarder for ForwardingConnection {
         kill: &KillSignal,
         part: &mut dyn FnMut(&[u8]) -> SqlResult<()>,
     ) -> Result<(), ForwardRequestError> {
+        check_not_isolated().map_err(|error| ForwardRequestError::Refused(refused(error)))?;
         if self.last_used.elapsed() > PING_AFTER_IDLE {
             let here = self.peer.query(&[], |_| Ok::<_, PeerError>(()));
             here.map_err(|error| ForwardRequestError::Refused(refused(error)))?;

@@ -1,0 +1,133 @@
+//! The `break` command. It writes the nodes' fault files, and the nodes do the rest
+//! (`docs/rfcs/0026-timed-faults.md`).
+
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use clap::Subcommand;
+use node_api::fault_command::TimedFaultCommand;
+use node_api::{Fault, FaultKind};
+
+use crate::PlaygroundError;
+use crate::commands::{fetch_resumed_status, fetch_status, print_line, send_request, wait_for_status_change};
+use crate::control::{ControlRequest, ProcessAction};
+use crate::data_dir::{DataDir, DataDirError};
+use crate::process_commands::{WRITER, resolve_targets};
+use crate::status::{ProcessState, StatusReport, join_names};
+
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BreakCommand {
+    #[command(flatten)]
+    Start(TimedFaultCommand),
+    /// End the faults of some nodes early, or all faults and network partitions.
+    Heal {
+        /// Instances, storage nodes or zones. Default: all nodes.
+        #[arg(value_name = "TARGET")]
+        targets: Vec<String>,
+    },
+}
+
+pub(crate) fn run(layout: &DataDir, command: &BreakCommand) -> Result<(), PlaygroundError> {
+    match command {
+        BreakCommand::Start(command) => start(layout, command),
+        BreakCommand::Heal { targets } => heal(layout, targets),
+    }
+}
+
+fn start(layout: &DataDir, command: &TimedFaultCommand) -> Result<(), PlaygroundError> {
+    let (kind, args) = command.kind_and_args();
+    let report = fetch_resumed_status(layout)?;
+    let default = [WRITER.to_owned()];
+    let targets = if args.targets.is_empty() { &default[..] } else { &args.targets };
+    let mut names = Vec::new();
+    for node in resolve_targets(&report, ProcessAction::Kill, targets)? {
+        let is_running =
+            !matches!(node.state, ProcessState::Paused | ProcessState::Stopped | ProcessState::Dead);
+        let problem = match node.zone {
+            None => "is the archive: name an instance, a storage node or a zone",
+            Some(_) if !is_running && !report.faults.contains_key(node.name) => {
+                "is not running: start or resume it first"
+            }
+            Some(_) => {
+                names.push(node.name.to_owned());
+                continue;
+            }
+        };
+        return Err(PlaygroundError::Rejected(format!("{} {problem}", node.name)));
+    }
+    let fault = Fault::starting_now(kind, args.duration);
+    let text = serde_json::to_vec(&fault).expect("a fault serializes to JSON");
+    let write = |name: &String| {
+        let file = layout.fault_file(name);
+        node_atomic_file::write(&file, &text).map_err(DataDirError::io("write", &file))
+    };
+    let written = names.iter().try_for_each(write).map_err(PlaygroundError::from);
+    if let Err(error) = written.and_then(|()| wait_until_applied(layout, &names, Some(fault))) {
+        names.iter().try_for_each(|name| end_fault(layout, name))?;
+        return Err(error);
+    }
+    for name in names {
+        print_line(&format!("{name} is {} for {} s.", kind.describe(), args.duration.as_secs()));
+    }
+    Ok(())
+}
+
+fn heal(layout: &DataDir, targets: &[String]) -> Result<(), PlaygroundError> {
+    let report = fetch_status(layout)?;
+    let selected = resolve_targets(&report, ProcessAction::Start, targets)?;
+    let is_selected = |name: &str| targets.is_empty() || selected.iter().any(|node| node.name == name);
+    let nodes =
+        report.instances.iter().map(|one| &one.name).chain(report.storage.iter().map(|one| &one.name));
+    let names: Vec<String> = nodes.filter(|name| is_selected(name)).cloned().collect();
+    names.iter().try_for_each(|name| end_fault(layout, name))?;
+    wait_until_applied(layout, &names, None)?;
+    let ended = report.faults.iter().filter(|(name, _)| is_selected(name));
+    let mut lines: Vec<_> =
+        ended.map(|(name, fault)| format!("{name} is no longer {}.", fault.kind.describe())).collect();
+    if targets.is_empty() && report.partitions.as_ref().is_some_and(|partitions| !partitions.is_empty()) {
+        send_request(layout, &ControlRequest::Heal { name: None, other: None })?;
+        lines.push("The network partitions are healed.".to_owned());
+    }
+    print_line(&if lines.is_empty() { "There is no fault to end.".to_owned() } else { lines.join("\n") });
+    Ok(())
+}
+
+pub(crate) fn is_kept_down(layout: &DataDir, name: &str) -> bool {
+    let fault = Fault::read(&layout.fault_file(name));
+    fault.is_some_and(|fault| fault.kind == FaultKind::KeepDown)
+}
+
+/// Removes a node's fault file, which ends its fault.
+pub(crate) fn end_fault(layout: &DataDir, name: &str) -> Result<(), DataDirError> {
+    let file = layout.fault_file(name);
+    match std::fs::remove_file(&file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result.map_err(DataDirError::io("remove", &file)),
+    }
+}
+
+fn wait_until_applied(
+    layout: &DataDir,
+    names: &[String],
+    fault: Option<Fault>,
+) -> Result<(), PlaygroundError> {
+    let pending = |report: &StatusReport| -> Vec<String> {
+        names.iter().filter(|name| report.faults.get(*name) != fault.as_ref()).cloned().collect()
+    };
+    let limit = fault.map_or(CONFIRMATION_TIMEOUT, |fault| fault.remaining().unwrap_or_default());
+    let (deadline, mut report) = (Instant::now() + limit.min(CONFIRMATION_TIMEOUT), fetch_status(layout)?);
+    loop {
+        let names = pending(&report);
+        if names.is_empty() {
+            return Ok(());
+        }
+        let changed =
+            wait_for_status_change(layout, report, deadline.saturating_duration_since(Instant::now()))?;
+        report = changed.ok_or_else(|| {
+            let (names, logs) = (join_names(&names), layout.command_hint("logs"));
+            PlaygroundError::Rejected(format!("no confirmation from {names}: run {logs} for details"))
+        })?;
+    }
+}

@@ -1,0 +1,44 @@
+//! `kubectl aurora break freeze`, `heal` and their relatives.
+
+use serde_json::json;
+
+use crate::fake_kubectl::FakeKubectl;
+
+fn output_of(kubectl: &FakeKubectl, arguments: &str) -> String {
+    let output = kubectl.plugin(arguments).output().unwrap();
+    let printed = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+    assert!(output.status.success(), "{printed}");
+    printed
+}
+
+#[test]
+fn fault_starts_on_all_targets_or_on_none() {
+    let kubectl = FakeKubectl::new();
+    kubectl.write("fault-output", "");
+    let command = "break isolate shop shop-0 shop-storage-1 --direction inbound --for 2m";
+    assert!(output_of(&kubectl, command).starts_with("shop-0 is isolated (inbound) for 120 s\n"));
+    let start = "exec shop-storage-1 --container storage -- borealis-node fault start isolate-inbound 120s";
+    assert!(kubectl.take_requests().contains(start));
+
+    kubectl.write("shop-storage-1.error", "error: unrecognized subcommand 'fault'");
+    assert!(kubectl.error_of(command).contains("shop-storage-1: the pod's image is too old"));
+    assert!(kubectl.take_requests().contains("exec shop-0 --container instance -- borealis-node fault end"));
+}
+
+#[test]
+fn heal_fails_only_if_a_known_fault_remains() {
+    let kubectl = FakeKubectl::new();
+    kubectl.write("fault-output", "");
+    kubectl.write("policies", "networkpolicy/aurora-cut-shop-1\n");
+    kubectl.write("shop-0.error", "pods/exec is forbidden");
+    assert!(output_of(&kubectl, "break heal shop").contains("warning: cannot check shop-0 for a fault"));
+    assert!(kubectl.take_requests().contains("delete networkpolicy/aurora-cut-shop-1"));
+
+    assert_eq!(output_of(&kubectl, "break heal shop-2"), "there is no fault to end\n");
+    assert!(!kubectl.take_requests().contains("delete"));
+
+    kubectl.set_cluster(json!({ "status": { "faults": [{ "node": "shop-0", "kind": "freeze" }] } }));
+    assert!(
+        kubectl.error_of("break heal").contains("cannot end the fault of shop-0: pods/exec is forbidden")
+    );
+}
