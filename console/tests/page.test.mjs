@@ -213,10 +213,9 @@ describe("single-master", () => {
     await section.getByText("off: no simulated").waitFor();
   });
 
-  test("the page links to the manual and offers a mysql command without the password", async () => {
+  test("the page links to no other site and offers a mysql command without the password", async () => {
     const { page } = cluster;
-    const manual = await page.getByRole("link", { name: "Documentation" }).getAttribute("href");
-    assert.match(manual, /^https:.*\/docs\/README\.md$/);
+    assert.equal(await page.locator('a[href^="https:"]').count(), 0);
     await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
     await page.locator("#connect").getByRole("button", { name: "Copy" }).click();
     await page.locator("#connect").getByRole("button", { name: "Copied" }).waitFor();

@@ -647,9 +647,8 @@ export class Lesson {
       }
       go.classList.remove("working");
     });
-    const href = new URL(this.plan.manual, find(document, "#manual", HTMLAnchorElement).href).href;
-    const more = h("a", { href, target: "_blank", rel: "noopener" }, "Read more in the documentation");
-    const over = h("p", { className: "over" }, "You have finished this lesson. ", more, ".");
+    const more = h("code", {}, `docs/${this.plan.manual}`);
+    const over = h("p", { className: "over" }, "You have finished this lesson. Read more in ", more, ".");
     this.steps.append(h("li", {}, says, button ? go : over));
     go.focus({ preventScroll: true });
   }

@@ -121,7 +121,7 @@ pub(crate) const INSTANCE_CLASS: &str =
     "realism.instanceClass must be an Aurora MySQL instance class, such as db.t4g.medium or db.r6g.large";
 pub(crate) const REALISM_MODE: &str = "in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate";
 pub(crate) const IMAGE: &str =
-    "image must be a container image reference without spaces, such as ghcr.io/borealis-db/borealis:0.1.0";
+    "image must be a container image reference without spaces, such as registry.example.com/borealis:dev";
 pub(crate) const BACKTRACK_WINDOW: &str =
     "backtrackWindow must be 0, a number of hours up to 72h, or a number of minutes up to 999m, such as 24h";
 pub(crate) const BOOTSTRAP: &str = "bootstrap must set exactly one of pointInTime, snapshot, store, volumeSnapshot and import, or only initSQL";

@@ -638,7 +638,7 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: image must be a container image reference without spaces, such as ghcr.io/borealis-db/borealis:0.1.0
+                - message: image must be a container image reference without spaces, such as registry.example.com/borealis:dev
                   rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9._:/@]*$')
               instanceTemplate:
                 default:

@@ -1,6 +1,5 @@
 //! Faults with a duration, which the nodes apply to themselves.
 
-use std::io::ErrorKind;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use mysql::Conn;
@@ -19,14 +18,11 @@ fn connect_with_timeout(cluster: &PlaygroundFixture, endpoint: &str) -> Conn {
 
 /// Runs a statement, and describes how it ended.
 fn outcome(connection: &mut Conn, statement: &str) -> &'static str {
+    let started = Instant::now();
     match connection.query_drop(statement) {
         Ok(()) => "ok",
         Err(mysql::Error::MySqlError(_)) => "error",
-        Err(mysql::Error::CodecError(mysql::PacketCodecError::Io(error)))
-            if error.kind() == ErrorKind::WouldBlock =>
-        {
-            "no response"
-        }
+        Err(_) if started.elapsed() >= CLIENT_TIMEOUT => "no response",
         Err(_) => "closed",
     }
 }

@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "c7089f896f50582f" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "3111c4cc8821aeba" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "c7089f896f50582f"
+    borealis.dev/fingerprint: "3111c4cc8821aeba"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -642,7 +642,7 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: image must be a container image reference without spaces, such as ghcr.io/borealis-db/borealis:0.1.0
+                - message: image must be a container image reference without spaces, such as registry.example.com/borealis:dev
                   rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9._:/@]*$')
               instanceTemplate:
                 default:
