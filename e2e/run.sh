@@ -662,6 +662,8 @@ faults() {
 . "$here/rds.sh"
 # shellcheck source=e2e/settings.sh
 . "$here/settings.sh"
+# shellcheck source=e2e/waiting.sh
+. "$here/waiting.sh"
 # shellcheck source=e2e/upgrades.sh
 . "$here/upgrades.sh"
 # shellcheck source=e2e/former.sh

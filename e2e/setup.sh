@@ -110,9 +110,9 @@ setup_interrupt() {
 setup_kill_session() { setup_sql "$writer" "SET @id = IS_USED_LOCK('borealis_operator.init_sql'); KILL @id"; }
 setup_crash_writer() { # the instance on which the script runs
   local instance
-  for instance in init-0 init-1; do
-    setup_returns $instance "SELECT COUNT(*) FROM information_schema.processlist WHERE id = IS_USED_LOCK('borealis_operator.init_sql')" 1 \
-      && aurora break kill init $instance && return
+  for instance in 0 1; do
+    setup_returns init-pod$instance "SELECT COUNT(*) FROM information_schema.processlist WHERE id = IS_USED_LOCK('borealis_operator.init_sql')" 1 \
+      && aurora break kill init init-$instance && return
   done
   return 1
 }
@@ -185,8 +185,15 @@ setup_in_mode() { # MODE SERVICE
   expect "$1: deletion leaves only the volumes" delete_cluster init
   free_volumes
 }
+# setup_expose SERVICE LABEL: the cluster's own endpoints are closed during its first setup.
+setup_expose() {
+  k create service nodeport "$1" --tcp=3306 --dry-run=client -o yaml | k set selector --local -f - "$2" -o yaml | k create -f - >/dev/null
+}
 setup_faults() {
-  setup_in_mode SingleMaster init-cluster
-  setup_in_mode MultiMaster init-1
-  k delete configmap/long secret/private secret/app-password >/dev/null
+  setup_expose init-writer borealis.dev/role=writer
+  setup_expose init-pod0 statefulset.kubernetes.io/pod-name=init-0
+  setup_expose init-pod1 statefulset.kubernetes.io/pod-name=init-1
+  setup_in_mode SingleMaster init-writer
+  setup_in_mode MultiMaster init-pod1
+  k delete service/init-{writer,pod0,pod1} configmap/long secret/private secret/app-password >/dev/null
 }

@@ -19,6 +19,10 @@ hibernated: false
 autoPause: {}
 # Reject attempts to delete the cluster or to uninstall this release. Requires Kubernetes 1.30 or later.
 deletionProtection: false
+# Delete the cluster's volumes, with all data, when you delete the cluster or uninstall this release.
+deleteVolumes: false
+# Let Helm 3's --wait wait for the cluster, through a pod that is never scheduled. Helm 4 needs no such pod.
+waitPod: true
 # Retention period for backtrack and point-in-time recovery, such as 90m or 24h. The maximum is 72h.
 backtrackWindow: ""
 # Scheduled snapshots, continuous backup to an S3 bucket, and VolumeSnapshots. For an IAM role instead of an access key,
@@ -74,6 +78,8 @@ service:
   type: ClusterIP
   # Annotations to add to the endpoint Services.
   annotations: {}
+  # Fixed node ports by endpoint, for the types NodePort and LoadBalancer. Example: {shop-cluster: 30306}
+  nodePorts: {}
 # Custom endpoints, each of which routes to a subset of the instances. Example: {reports: {instances: [shop-2]}}
 endpoints: {}
 # Settings of the instance pods: resources, nodeSelector, tolerations, affinity, topologySpreadConstraints,

@@ -50,6 +50,10 @@ check "the output says if the deletion policy is left out" holds "The deletion p
 check "the deletion policy is left out if a newer Kubernetes lacks its API" holds "The deletion policy is left out" \
   "$helm" template borealis "$operator" --api-versions admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration
 
+check "node ports are passed on" holds "shop-0: 30306" with_values "$cluster" "service: {type: NodePort, nodePorts: {shop-0: 30306}}"
+check "the deletion of volumes is passed on" holds "deleteVolumes: true" with_values "$cluster" "deleteVolumes: true"
+check "helm template leaves out the pod that Helm 3 waits for" refused holds wait render shop "$cluster"
+
 check "auto-pause is passed on" holds "after: 5m" with_values "$cluster" "autoPause: {after: 5m}"
 check "auto-pause is refused together with a NetworkPolicy" prints "cannot be combined" \
   with_values "$cluster" "{autoPause: {after: 5m}, networkPolicy: {enabled: true}}"

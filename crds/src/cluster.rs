@@ -102,6 +102,10 @@ pub struct AuroraClusterSpec {
     /// If true, the API server rejects deletion of this resource. Requires Kubernetes 1.30 or later; the
     /// DeletionProtected condition reports whether the protection is active. Defaults to false.
     pub deletion_protection: bool,
+    /// If true, deleting this resource also deletes the cluster's PersistentVolumeClaims, with all data and the
+    /// snapshots on the archive's volume. Defaults to false.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub delete_volumes: bool,
     /// Retention period for backtrack and point-in-time recovery, in hours (up to 72h) or minutes (up to
     /// 999m), such as 24h or 90m. Setting this field adds an archive pod that records all writes; the
     /// Backtrack condition reports the archive's state. If unset or 0, the retention is 24h when spec.backup
@@ -155,7 +159,7 @@ pub struct AuroraClusterSpec {
     pub realism: Option<RealismSpec>,
     /// TLS settings for client connections and for connections between the cluster's pods.
     pub tls: TlsSpec,
-    /// Type and annotations of the Services that expose the cluster's endpoints.
+    /// Type, annotations and node ports of the Services that expose the cluster's endpoints.
     pub service: ServiceSpec,
     /// Custom endpoints by name, each of which routes to a subset of the instances; at most 20. For example,
     /// the endpoint reports of the cluster shop is the Service shop-custom-reports.
@@ -179,6 +183,7 @@ impl Default for AuroraClusterSpec {
             hibernated: false,
             auto_pause: None,
             deletion_protection: false,
+            delete_volumes: false,
             backtrack_window: None,
             bootstrap: None,
             backup: None,
@@ -278,6 +283,11 @@ pub struct ServiceSpec {
     pub service_type: ServiceType,
     /// Annotations to add to the endpoint Services, for example to configure a cloud load balancer.
     pub annotations: BTreeMap<String, String>,
+    /// Fixed node ports by the name of the endpoint's Service, such as shop-cluster, shop-cluster-ro, shop-0 or
+    /// shop-custom-reports. Requires the type NodePort or LoadBalancer. Kubernetes chooses the ports of the other
+    /// endpoints.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_ports: BTreeMap<String, i32>,
 }
 
 /// Type of the endpoint Services.

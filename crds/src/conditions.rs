@@ -5,7 +5,7 @@ use std::fmt;
 /// The types of an `AuroraCluster`'s conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ConditionType {
-    /// All instances are ready and all storage nodes are healthy.
+    /// All instances and storage nodes are healthy and run the current spec.
     Ready,
     /// At least one instance accepts writes and can commit them.
     WriterAvailable,
@@ -43,6 +43,8 @@ pub enum ConditionType {
     Initialized,
     /// A warning, present only while a table that an earlier release has stored needs repair.
     TablesNeedRepair,
+    /// The current spec has been `Ready`. The condition stays true if a pod fails afterwards.
+    SpecApplied,
 }
 
 /// The reason for a condition's status.
@@ -155,6 +157,10 @@ pub enum ConditionReason {
     Resuming,
     /// An earlier release has left tables damaged, or with collation weights that cannot be upgraded automatically.
     LeftByEarlierRelease,
+    /// An instance or an object does not have a change of the spec yet.
+    ChangePending,
+    /// The endpoints have just changed, and may not reach the instances yet.
+    EndpointsPending,
 }
 
 /// A one-word summary of a cluster's state.
@@ -252,6 +258,8 @@ pub enum EventReason {
     FaultStarted,
     /// A node's simulated fault has ended.
     FaultEnded,
+    /// The engine version goes from 8.4 back to 8.0, which Aurora does not allow.
+    EngineDowngrade,
 }
 
 macro_rules! display_as_variant {

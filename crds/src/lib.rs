@@ -16,6 +16,7 @@ pub mod maintenance;
 pub mod manifest;
 pub mod names;
 pub mod node_api;
+mod node_ports;
 pub mod node_tls;
 #[cfg(feature = "k8s")]
 pub mod operations;

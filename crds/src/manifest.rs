@@ -91,6 +91,7 @@ pub const SPEC: FieldShape = FieldShape::Object(&[
     ("hibernated", FieldShape::Any),
     ("autoPause", crate::auto_pause::SHAPE),
     ("deletionProtection", FieldShape::Any),
+    ("deleteVolumes", FieldShape::Any),
     ("backtrackWindow", FieldShape::Any),
     ("bootstrap", crate::bootstrap::SHAPE),
     ("backup", crate::backup::SHAPE),
@@ -112,7 +113,14 @@ pub const SPEC: FieldShape = FieldShape::Object(&[
     ("parameters", FieldShape::Any),
     ("realism", crate::realism::SHAPE),
     ("tls", FieldShape::Object(&[("mode", FieldShape::Any), ("betweenNodes", FieldShape::Any)])),
-    ("service", FieldShape::Object(&[("type", FieldShape::Any), ("annotations", FieldShape::Any)])),
+    (
+        "service",
+        FieldShape::Object(&[
+            ("type", FieldShape::Any),
+            ("annotations", FieldShape::Any),
+            ("nodePorts", FieldShape::Any),
+        ]),
+    ),
     ("endpoints", crate::endpoints::SHAPE),
     ("instanceTemplate", POD_TEMPLATE_SHAPE),
     ("storageTemplate", POD_TEMPLATE_SHAPE),

@@ -20,6 +20,8 @@ pub fn definition() -> CustomResourceDefinition {
         crate::pod_settings::validation::add_to_schema(property_schema(schema, &["spec", template]));
     }
     let status = property_schema(schema, &["status"]);
+    // Helm 4, Flux and other users of the kstatus library take a resource without this field for ready.
+    status["default"] = json!({ "observedGeneration": 0 });
     for (list, key) in [("conditions", "type"), ("instances", "name")] {
         declare_list_as_map(status, list, key);
     }

@@ -58,6 +58,7 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "endpoints", MAP_VALUE, "instances", LIST_ITEM], "maxLength", 43),
     (&["spec", "endpoints", MAP_VALUE, "except"], "maxItems", 16),
     (&["spec", "endpoints", MAP_VALUE, "except", LIST_ITEM], "maxLength", 43),
+    (&["spec", "service", "nodePorts"], "maxProperties", NODE_PORTS_MAX as u64),
     (&["spec", "storage", "size"], "maxLength", 64),
     (&["spec", "storage", "archiveSize"], "maxLength", 64),
     (&["spec", "storage", "storageClassName"], "maxLength", 253),
@@ -77,6 +78,8 @@ pub const ENDPOINTS_MAX: usize = 20;
 /// Maximum combined length of a custom endpoint's name and its cluster's name: a Service name's 63 bytes
 /// minus `-custom-`.
 pub const ENDPOINT_NAMES_MAX: usize = 55;
+/// Maximum number of fixed node ports: one for each endpoint that a cluster can have.
+pub(crate) const NODE_PORTS_MAX: usize = 2 + INSTANCES_MAX as usize + ENDPOINTS_MAX;
 /// The highest promotion tier, which is promoted last.
 pub const TIER_MAX: i32 = 15;
 
@@ -110,6 +113,11 @@ pub(crate) const ENDPOINT_INSTANCES_OR_EXCEPT: &str = "an endpoint may set insta
 pub(crate) const ENDPOINT_INSTANCES: &str = "an endpoint's instances and except entries must be instance names of this cluster: its metadata.name followed by a suffix from -0 to -15";
 pub(crate) const ENDPOINT_MODE: &str =
     "onlyReaders requires mode SingleMaster: in MultiMaster mode every instance is a writer";
+pub(crate) const NODE_PORT_TYPE: &str = "service.nodePorts requires service.type NodePort or LoadBalancer";
+pub(crate) const NODE_PORT_COUNT: &str = "service.nodePorts must have at most 38 entries";
+pub(crate) const NODE_PORT_VALUES: &str = "service.nodePorts values must be port numbers, such as 30306";
+pub(crate) const NODE_PORT_DUPLICATES: &str = "service.nodePorts must not give one port to two endpoints";
+pub(crate) const NODE_PORT_NAMES: &str = "service.nodePorts keys must be endpoints of this cluster: its metadata.name followed by a suffix from -0 to -15, by -custom-NAME, or in SingleMaster mode by -cluster or -cluster-ro";
 pub(crate) const SECRET_NAME: &str = "credentials.secretName must consist of 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
 pub(crate) const ENGINE_VERSION: &str = "engineVersion must be 8.0 or 8.4";
 pub(crate) const PARAMETER_NAMES: &str = "parameters keys must be server variable names: 1 to 64 lowercase letters, digits or '_', starting with a letter";
@@ -216,6 +224,26 @@ pub const RULES: &[Rule] = &[
         at: &["spec", "endpoints", MAP_VALUE],
         expression: "!has(self.instances) || !has(self.except)",
         message: ENDPOINT_INSTANCES_OR_EXCEPT,
+    },
+    Rule {
+        at: &[],
+        expression: "!has(self.spec.service) || !has(self.spec.service.nodePorts) || self.spec.service.nodePorts.all(name, size(name) > size(self.metadata.name) && name.substring(0, size(self.metadata.name)) == self.metadata.name && (name.substring(size(self.metadata.name)).matches('^-([0-9]|1[0-5]|custom-[a-z]([-a-z0-9]*[a-z0-9])?)$') || (self.spec.mode == 'SingleMaster' && name.substring(size(self.metadata.name)).matches('^-cluster(-ro)?$'))))",
+        message: NODE_PORT_NAMES,
+    },
+    Rule {
+        at: &["spec", "service"],
+        expression: "self.type != 'ClusterIP' || !has(self.nodePorts) || size(self.nodePorts) == 0",
+        message: NODE_PORT_TYPE,
+    },
+    Rule {
+        at: &["spec", "service", "nodePorts"],
+        expression: "self.all(name, self[name] >= 1 && self[name] <= 65535)",
+        message: NODE_PORT_VALUES,
+    },
+    Rule {
+        at: &["spec", "service", "nodePorts"],
+        expression: "self.all(name, self.exists_one(other, self[other] == self[name]))",
+        message: NODE_PORT_DUPLICATES,
     },
     Rule { at: &["spec", "mode"], expression: "self == oldSelf", message: MODE_IMMUTABLE },
     Rule { at: &["spec", "instances"], expression: "self >= 1 && self <= 16", message: INSTANCES },

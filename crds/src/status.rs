@@ -98,7 +98,7 @@ pub struct AuroraClusterStatus {
     pub credentials_secret: String,
     /// Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
     /// StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
-    /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
+    /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized, SpecApplied,
     /// Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
     pub conditions: Vec<Condition>,
 }

@@ -17,6 +17,7 @@ use crate::endpoints::{self, CustomEndpoint};
 use crate::maintenance::MaintenanceWindow;
 use crate::manifest::AuroraClusterManifest;
 use crate::names::ClusterName;
+use crate::node_ports;
 use crate::pod_settings;
 use crate::quantity::parse_quantity;
 use crate::realism::{RealismSpec, SINGLE_MASTER_PARAMETERS};
@@ -73,6 +74,8 @@ pub struct ValidatedCluster {
     pub auto_pause: Option<Duration>,
     /// Whether the API server should reject deletion of the resource.
     pub deletion_protection: bool,
+    /// Whether the PersistentVolumeClaims are deleted with the resource.
+    pub delete_volumes: bool,
     /// The backtrack window; `None` if the spec does not set one.
     pub backtrack_window: Option<Duration>,
     /// The source cluster, if this cluster is bootstrapped from another one.
@@ -178,6 +181,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         hibernated,
         auto_pause,
         deletion_protection,
+        delete_volumes,
         backtrack_window,
         bootstrap,
         backup,
@@ -228,6 +232,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     let auto_pause = auto_pause.as_ref().and_then(|auto_pause| auto_pause.validate(&mut require));
     realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
     pod_settings::validation::validate(spec, &mut require);
+    node_ports::validate(service, valid_name, *mode, &mut require);
     let single = matches!(mode, ClusterMode::SingleMaster);
     let needs_single = parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
     require(single || !needs_single, "spec.parameters", rules::REALISM_MODE);
@@ -250,6 +255,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         hibernated: *hibernated,
         auto_pause,
         deletion_protection: *deletion_protection,
+        delete_volumes: *delete_volumes,
         backtrack_window: parsed_window.flatten(),
         begins_from: bootstrap.as_ref().and_then(BootstrapSpec::origin),
         recovers,
@@ -355,7 +361,7 @@ fn is_version(text: &str) -> bool {
 }
 
 /// Parses the ordinal from an instance name: 2 for `shop-2` in cluster `shop`.
-fn parse_ordinal(cluster: &str, instance: &str) -> Option<u16> {
+pub(crate) fn parse_ordinal(cluster: &str, instance: &str) -> Option<u16> {
     let digits = instance.strip_prefix(cluster)?.strip_prefix('-')?;
     let ordinal: u16 = digits.parse().ok()?;
     (ordinal.to_string() == digits && i32::from(ordinal) < rules::INSTANCES_MAX).then_some(ordinal)

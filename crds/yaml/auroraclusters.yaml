@@ -569,6 +569,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              deleteVolumes:
+                description: |-
+                  If true, deleting this resource also deletes the cluster's PersistentVolumeClaims, with all data and the
+                  snapshots on the archive's volume. Defaults to false.
+                type: boolean
               deletionProtection:
                 default: false
                 description: |-
@@ -1976,7 +1981,7 @@ spec:
                 default:
                   annotations: {}
                   type: ClusterIP
-                description: Type and annotations of the Services that expose the cluster's endpoints.
+                description: Type, annotations and node ports of the Services that expose the cluster's endpoints.
                 properties:
                   annotations:
                     additionalProperties:
@@ -1984,6 +1989,21 @@ spec:
                     default: {}
                     description: Annotations to add to the endpoint Services, for example to configure a cloud load balancer.
                     type: object
+                  nodePorts:
+                    additionalProperties:
+                      format: int32
+                      type: integer
+                    description: |-
+                      Fixed node ports by the name of the endpoint's Service, such as shop-cluster, shop-cluster-ro, shop-0 or
+                      shop-custom-reports. Requires the type NodePort or LoadBalancer. Kubernetes chooses the ports of the other
+                      endpoints.
+                    maxProperties: 38
+                    type: object
+                    x-kubernetes-validations:
+                    - message: service.nodePorts values must be port numbers, such as 30306
+                      rule: self.all(name, self[name] >= 1 && self[name] <= 65535)
+                    - message: service.nodePorts must not give one port to two endpoints
+                      rule: self.all(name, self.exists_one(other, self[other] == self[name]))
                   type:
                     default: ClusterIP
                     description: 'Type of the endpoint Services: ClusterIP, NodePort or LoadBalancer. Defaults to ClusterIP.'
@@ -1993,6 +2013,9 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - message: service.nodePorts requires service.type NodePort or LoadBalancer
+                  rule: self.type != 'ClusterIP' || !has(self.nodePorts) || size(self.nodePorts) == 0
               storage:
                 default:
                   nodes: 6
@@ -3335,6 +3358,8 @@ spec:
             - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
               rule: (has(self.bootstrap) && (has(self.bootstrap.pointInTime) || has(self.bootstrap.snapshot) || has(self.bootstrap.store) || has(self.bootstrap.volumeSnapshot) || has(self.bootstrap.__import__))) == (has(oldSelf.bootstrap) && (has(oldSelf.bootstrap.pointInTime) || has(oldSelf.bootstrap.snapshot) || has(oldSelf.bootstrap.store) || has(oldSelf.bootstrap.volumeSnapshot) || has(oldSelf.bootstrap.__import__)))
           status:
+            default:
+              observedGeneration: 0
             description: Most recently observed state of the cluster. Populated by the operator; read-only.
             nullable: true
             properties:
@@ -3392,7 +3417,7 @@ spec:
                 description: |-
                   Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
                   StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
-                  Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
+                  Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized, SpecApplied,
                   Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
                 items:
                   description: A condition describes one aspect of the resource's current state.
@@ -3922,6 +3947,8 @@ spec:
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
         - message: 'storage.size cannot be less than the current size of the volumes: volumes can only be expanded'
           rule: '!isQuantity(self.spec.storage.size) || self.spec.storage.size == oldSelf.spec.storage.size || quantity(self.spec.storage.size).compareTo(quantity(has(oldSelf.status) && has(oldSelf.status.storage.size) ? oldSelf.status.storage.size : oldSelf.spec.storage.size)) >= 0'
+        - message: 'service.nodePorts keys must be endpoints of this cluster: its metadata.name followed by a suffix from -0 to -15, by -custom-NAME, or in SingleMaster mode by -cluster or -cluster-ro'
+          rule: '!has(self.spec.service) || !has(self.spec.service.nodePorts) || self.spec.service.nodePorts.all(name, size(name) > size(self.metadata.name) && name.substring(0, size(self.metadata.name)) == self.metadata.name && (name.substring(size(self.metadata.name)).matches(''^-([0-9]|1[0-5]|custom-[a-z]([-a-z0-9]*[a-z0-9])?)$'') || (self.spec.mode == ''SingleMaster'' && name.substring(size(self.metadata.name)).matches(''^-cluster(-ro)?$''))))'
         - message: 'storage.archiveSize cannot be less than the current size of the archive''s volume: volumes can only be expanded'
           rule: '!has(self.spec.storage.archiveSize) || !isQuantity(self.spec.storage.archiveSize) || !has(oldSelf.status) || !has(oldSelf.status.storage.archiveSize) || (has(oldSelf.spec.storage.archiveSize) && self.spec.storage.archiveSize == oldSelf.spec.storage.archiveSize) || quantity(self.spec.storage.archiveSize).compareTo(quantity(oldSelf.status.storage.archiveSize)) >= 0'
         - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'

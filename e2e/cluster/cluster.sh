@@ -76,6 +76,8 @@ up() {
   [ -x "$programs/kubelet" ] && [ -e "$bin/coredns.tar" ] || fail "there is no Kubernetes $KUBERNETES: run $here/build.sh first"
   [ ! -e "$DIR" ] || fail "$DIR exists: run '$0 down' first"
   ! ip link show $BR >/dev/null 2>&1 || fail "the bridge $BR exists: another cluster of this kind is up"
+  # Without this module, a reply from a pod on the same node bypasses kube-proxy's rules, so DNS fails.
+  [ -d /proc/sys/net/bridge ] || modprobe br_netfilter || fail "needs the kernel module br_netfilter"
   mkdir -p "$DIR"/{pki,log,pid}
   cd "$DIR"
   ln -s "$programs" bin
@@ -156,7 +158,8 @@ node() {
   ip -n "$ns" addr add "$ip/$BITS" dev eth0 "${nodad[@]}"
   ip -n "$ns" link set eth0 up
   ip -n "$ns" route add default via ${NET}1
-  ip netns exec "$ns" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+  ip netns exec "$ns" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
+    net.bridge.bridge-nf-call-iptables=1 net.bridge.bridge-nf-call-ip6tables=1
   ip -n "$ns" link add borealis-svc type bridge
   ip -n "$ns" link set borealis-svc up
   ip -n "$ns" route add $SVC dev borealis-svc

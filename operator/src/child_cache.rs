@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tracing::warn;
 
-use crate::controller::build::base_templates::ANNOTATION_REVISION;
+use crate::controller::build::base_templates::{ANNOTATION_RESTARTED_AT, ANNOTATION_REVISION};
 use crate::controller::build::pod::parse_parameters;
 use crate::zones::LABEL_ZONE;
 
@@ -119,7 +119,7 @@ pub(crate) fn owner_uid(object: &impl ResourceExt, cluster: &str) -> Option<Stri
 
 /// Identifies a version of a Kubernetes object. For kinds that have `metadata.generation`, status updates do
 /// not count as a new version.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ObjectVersion {
     uid: String,
     state: String,
@@ -161,6 +161,8 @@ pub(crate) struct ObservedPod {
     pub(crate) labels: BTreeMap<String, String>,
     /// The pod's revision; `None` if an older operator created the pod.
     pub(crate) revision: Option<String>,
+    /// The time of the last `kubectl rollout restart` before the pod was created.
+    pub(crate) restarted_at: Option<String>,
     /// The server variables on the pod's command line.
     pub(crate) parameters: BTreeMap<String, String>,
     /// Why the pod fails to start, if Kubernetes reports a reason.
@@ -241,6 +243,7 @@ impl ObservedPod {
             alive: !matches!(phase, "Succeeded" | "Failed"),
             labels: pod.labels().clone(),
             revision: pod.annotations().get(ANNOTATION_REVISION).cloned(),
+            restarted_at: pod.annotations().get(ANNOTATION_RESTARTED_AT).cloned(),
             parameters: pod
                 .spec
                 .as_ref()

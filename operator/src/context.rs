@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crds::names::ClusterDomain;
+use crds::names::{ClusterDomain, Component};
 use crds::operations::{AuroraBacktrack, AuroraSnapshot};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::events::Reporter;
@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 
 use crate::activator::Activator;
 use crate::child_cache::{ChildCache, ChildRef, ClusterChangeNotifier, ClusterRef, ObjectVersion, PodCache};
-use crate::controller::observe::ArchiveRevision;
+use crate::controller::observe::routing::RoutingState;
+use crate::controller::observe::{ArchiveRevision, ObservedTemplate};
 use crate::controller::provisioning::ObservedProvisioning;
 use crate::controller::volume_snapshots::ObservedVolumeSnapshots;
 use crate::controller::volumes::CachedVolumeSizes;
@@ -96,6 +97,12 @@ pub(crate) struct ReconcileCache {
     pub(crate) archive_revision: Option<ArchiveRevision>,
     /// When the PVCs were last listed and needed no change.
     pub(crate) claims_listed_at: Option<Instant>,
+    /// The pod templates of the StatefulSets.
+    pub(crate) templates: BTreeMap<Component, ObservedTemplate>,
+    /// When the endpoints last changed.
+    pub(crate) routing: Option<RoutingState>,
+    /// The name of the last pod that was completed for Helm.
+    pub(crate) completed_wait_pod: Option<String>,
 }
 
 /// A credentials Secret that the API server has returned.

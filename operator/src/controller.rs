@@ -25,6 +25,7 @@ pub(crate) mod status;
 pub(crate) mod volume_claims;
 pub(crate) mod volume_snapshots;
 pub(crate) mod volumes;
+mod wait_pod;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,6 +75,8 @@ pub(crate) enum ReconcileError {
     Apply(#[from] apply::ApplyError),
     #[error("failed to write the status")]
     Status(#[source] Box<kube::Error>),
+    #[error("failed to complete the pod that Helm waits for")]
+    WaitPod(#[source] Box<kube::Error>),
 }
 
 impl ReconcileError {
@@ -86,7 +89,7 @@ impl ReconcileError {
             ReconcileError::Unreadable(_) => "unreadable",
             ReconcileError::Observe(_) => "observe",
             ReconcileError::Apply(_) => "apply",
-            ReconcileError::Status(_) => "status",
+            ReconcileError::Status(_) | ReconcileError::WaitPod(_) => "status",
         }
     }
 }
@@ -162,9 +165,16 @@ async fn reconcile(
         .map_err(|error| ReconcileError::Status(Box::new(error)))?;
     let delay = requeue_after(&desired, &observed, &outcome, &status)
         .min(plan::auto_pause::requeue_after(&desired.spec, &observed).unwrap_or(RESYNC_INTERVAL));
-    let succeeded = outcome.deferred_error.is_none();
-    context.save_state(&at, &observed.owner.uid, outcome.applied, observed.cache, succeeded);
-    outcome.deferred_error.map_or(Ok(Action::requeue(delay)), |error| Err(error.into()))
+    let (mut cache, mut failure) = (observed.cache, outcome.deferred_error.map(ReconcileError::from));
+    let due_pod = wait_pod::due_pod(cluster, &status);
+    if let Some(pod) = due_pod.filter(|pod| cache.completed_wait_pod.as_ref() != Some(*pod)) {
+        match wait_pod::complete(&context, &at, pod).await {
+            Ok(()) => cache.completed_wait_pod = Some(pod.clone()),
+            Err(error) => _ = failure.get_or_insert(ReconcileError::WaitPod(Box::new(error))),
+        }
+    }
+    context.save_state(&at, &observed.owner.uid, outcome.applied, cache, failure.is_none());
+    failure.map_or(Ok(Action::requeue(delay)), Err)
 }
 
 /// Applies a reconciliation plan, skipping the steps that would modify objects that this cluster does not
@@ -191,7 +201,10 @@ fn requeue_after(
     // up. Also poll during a failover or a loss of the storage quorum, so that deferred changes and endpoint
     // updates are applied promptly afterwards.
     let transient_phases = [Phase::FailingOver, Phase::QuorumLost].map(|phase| phase.to_string());
+    let pending =
+        [ConditionReason::ChangePending, ConditionReason::EndpointsPending].map(|it| it.to_string());
     let in_progress = status.requested_failover.is_some()
+        || status.conditions.iter().any(|condition| pending.contains(&condition.reason))
         || status.requested_backtrack.is_some()
         || status.updating.is_some()
         || outcome.awaiting_nodes
@@ -280,9 +293,13 @@ fn error_policy(
     );
     match (failure, cluster_ref(&cluster)) {
         (ReconcileError::Incomplete | ReconcileError::Unreadable(_), _) | (_, None) => Action::await_change(),
-        (ReconcileError::Observe(_) | ReconcileError::Apply(_) | ReconcileError::Status(_), Some(at)) => {
-            Action::requeue(context.back_off(&at))
-        }
+        (
+            ReconcileError::Observe(_)
+            | ReconcileError::Apply(_)
+            | ReconcileError::Status(_)
+            | ReconcileError::WaitPod(_),
+            Some(at),
+        ) => Action::requeue(context.back_off(&at)),
     }
 }
 

@@ -31,7 +31,8 @@ use tracing::{info, warn};
 use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod, owner_uid};
 use crate::context::{Context, FIELD_MANAGER};
 use crate::controller::build::{
-    ANNOTATION_ACTIVATOR, DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice,
+    ANNOTATION_ACTIVATOR, ANNOTATION_AWAITS_SETUP, DesiredObject, EndpointBackend, OwnerCluster,
+    endpoint_slice,
 };
 use crate::controller::observe::{ObservedInstance, newest_writer};
 use crate::controller::ownership::is_owned;
@@ -257,7 +258,8 @@ fn desired_endpoint(context: &Context, at: &ClusterRef) -> Option<DesiredWriterE
     compute_desired_endpoint(at, &context.children.for_cluster(at), &instances)
 }
 
-/// Returns the newest writer of a single-master cluster whose cluster endpoint Service exists.
+/// Returns the newest writer of a single-master cluster whose cluster endpoint Service exists, unless the cluster
+/// awaits its first setup.
 fn compute_desired_endpoint(
     at: &ClusterRef,
     children: &BTreeMap<ChildRef, ObservedChild>,
@@ -266,8 +268,12 @@ fn compute_desired_endpoint(
     let cluster = ClusterName::new(&at.name)?;
     let child = |kind, name| children.get(&ChildRef { kind, name });
     let uid = child(ChildKind::Service, cluster.cluster_endpoint())?.owner.clone()?;
+    let set = child(ChildKind::StatefulSet, cluster.as_str().to_owned())?;
+    if set.annotations.contains_key(ANNOTATION_AWAITS_SETUP) {
+        return None;
+    }
     // Ignore leftover pods of a deleted cluster with the same name, whose epochs are unrelated.
-    let owner = child(ChildKind::StatefulSet, cluster.as_str().to_owned())?.version.uid();
+    let owner = set.version.uid();
     let own = instances.iter().filter(|instance| {
         let pod = instance.pod.as_ref();
         pod.is_some_and(|pod| {

@@ -33,3 +33,11 @@ a float, which toString would print with an exponent, and it reads ON and OFF as
 {{- end }}
 {{- toJson $texts }}
 {{- end }}
+
+{{- /* Prints the name of the pod that Helm 3 waits for, or nothing if there is no such pod. Only a real installation can
+list pods, so `helm template` and Argo CD get none. */}}
+{{- define "cluster.waitPod" -}}
+{{- if and (ne (toString .Values.waitPod) "false") (hasPrefix "v3." .Capabilities.HelmVersion.Version) }}
+{{- if lookup "v1" "Pod" .Release.Namespace "" }}{{ include "cluster.name" . }}-wait-r{{ .Release.Revision }}{{ end }}
+{{- end }}
+{{- end }}

@@ -4,6 +4,10 @@ metadata:
   name: {{ include "cluster.name" . }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "cluster.labels" . | nindent 4 }}
+  {{- with include "cluster.waitPod" . }}
+  annotations:
+    borealis.dev/wait-pod: {{ . }}
+  {{- end }}
 spec:
   mode: {{ .Values.mode }}
   {{- with .Values.image }}
@@ -26,6 +30,9 @@ spec:
   {{- end }}
   {{- if .Values.deletionProtection }}
   deletionProtection: true
+  {{- end }}
+  {{- if .Values.deleteVolumes }}
+  deleteVolumes: true
   {{- end }}
   {{- with .Values.backtrackWindow }}
   backtrackWindow: {{ . | quote }}
@@ -71,7 +78,11 @@ spec:
   tls:
     betweenNodes: {{ . }}
   {{- end }}
-  service: {{- toYaml .Values.service | nindent 4 }}
+  service:
+    {{- omit .Values.service "nodePorts" | toYaml | nindent 4 }}
+    {{- with .Values.service.nodePorts }}
+    nodePorts: {{- toYaml . | nindent 6 }}
+    {{- end }}
   {{- with .Values.endpoints }}
   endpoints: {{- toYaml . | nindent 4 }}
   {{- end }}

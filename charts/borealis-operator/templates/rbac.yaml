@@ -52,11 +52,15 @@ rules:
     resources: [pods]
     verbs: [get, list, watch, patch]        # patch: to set the role and zone labels
   - apiGroups: [""]
+    resources: [pods/status]
+    verbs: [patch]                          # to complete the pod that Helm 3 waits for
+  - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]                         # to replace pods in an upgrade
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [list, create, patch]            # create: to restore a VolumeSnapshot; patch: to expand and annotate
+    # create: to restore a VolumeSnapshot; patch: to expand and annotate; delete: OpenShift requires it to set an owner
+    verbs: [list, create, patch, delete]
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]                            # for spec.bootstrap.initSQL
@@ -87,7 +91,7 @@ rules:
   {{- end }}
   - apiGroups: [""]
     resources: [secrets]
-    # watch: to detect a password change; patch: to renew the node certificates. The operator reads no unrelated Secrets.
+    # watch: to detect a password change; patch: to renew certificates and connection details. The operator reads no unrelated Secrets.
     verbs: [get, list, watch, create, patch]
   - apiGroups: [events.k8s.io]
     resources: [events]

@@ -255,3 +255,20 @@ fn custom_endpoints_include_or_exclude_listed_instances() {
             .contains("every instance")
     );
 }
+
+#[test]
+fn node_ports_must_be_distinct_and_name_endpoints() {
+    let with_ports = |ports: &str| format!("service: {{type: NodePort, nodePorts: {{{ports}}}}}");
+    let all = with_ports("shop-cluster: 30000, shop-cluster-ro: 30001, shop-15: 30002, shop-custom-a: 30003");
+    assert_eq!(shop(&format!("{{{all}}}")).unwrap().service.node_ports["shop-15"], 30002);
+    for (spec, message) in [
+        ("service: {nodePorts: {shop-0: 30000}}".to_owned(), rules::NODE_PORT_TYPE),
+        (with_ports("shop-0: 0"), rules::NODE_PORT_VALUES),
+        (with_ports("shop-0: 30000, shop-1: 30000"), rules::NODE_PORT_DUPLICATES),
+        (with_ports("shop-16: 30000"), rules::NODE_PORT_NAMES),
+        (with_ports("other-cluster: 30000"), rules::NODE_PORT_NAMES),
+        (format!("mode: MultiMaster, {}", with_ports("shop-cluster: 30000")), rules::NODE_PORT_NAMES),
+    ] {
+        assert_eq!(validation_errors(&format!("{{{spec}}}")), format!("spec.{message}"));
+    }
+}

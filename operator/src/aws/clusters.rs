@@ -605,7 +605,7 @@ impl Platform for KubernetesPlatform {
         if let (Some(_), Some(user), Some(host), Some(database)) =
             (part("uri"), part("username"), part("host"), part("database"))
         {
-            data["uri"] = build::connection_uri(&user, password, &host, &database).into();
+            data["uri"] = build::connection_keys::connection_uri(&user, password, &host, &database).into();
         }
         let patch = Patch::Merge(json!({ "stringData": data }));
         self.block_on(secrets.patch(&name, &PatchParams::default(), &patch)).map(drop)

@@ -2,11 +2,12 @@
 
 mod address_hints;
 mod pause;
+mod secret_keys;
 
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crds::cluster::AuroraCluster;
+use crds::cluster::{API_VERSION, AuroraCluster, KIND};
 use crds::conditions::EventReason;
 use crds::names::{ANNOTATION_FAILOVER_TO, LABEL_ROLE};
 use crds::status::{BacktrackStage, RequestedBacktrack, RequestedFailover};
@@ -26,7 +27,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::build::DesiredObject;
+use super::build::{DesiredObject, OwnerCluster};
 use super::observe::{ObserveError, ObservedCluster};
 use super::ownership::is_owned;
 use super::plan::backtrack::rejection_event;
@@ -266,6 +267,13 @@ async fn apply_step(
         ReconcileStep::AnnotateClaim { claim, annotations } => {
             outcome.defer_error(annotate_claim(context, at, &claim, annotations).await);
         }
+        ReconcileStep::SetClaimOwner { claim, is_owned } => {
+            outcome.defer_error(set_claim_owner(context, &observed.owner, &claim, is_owned).await);
+        }
+        ReconcileStep::UpdateSecretKeys { secret, addresses } => {
+            let updated = secret_keys::update(context, at, secret, &addresses, outcome).await;
+            outcome.defer_error(updated);
+        }
         ReconcileStep::DeleteOrphaning(child) => {
             delete_if_owned(context, at, &child, DeleteParams::orphan()).await?
         }
@@ -401,6 +409,24 @@ async fn annotate_claim(
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
     let patched = claims.patch_metadata(claim, &PatchParams::default(), &patch).await;
     ignore_not_found(patched.map(|_| ())).map_err(apply_error("annotate PersistentVolumeClaim", claim))
+}
+
+/// Adds or removes the cluster's owner reference. A strategic merge leaves other owners unchanged.
+async fn set_claim_owner(
+    context: &Context,
+    owner: &OwnerCluster,
+    claim: &str,
+    is_owned: bool,
+) -> Result<(), ApplyError> {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &owner.namespace);
+    let reference = match is_owned {
+        true => json!({ "apiVersion": API_VERSION, "kind": KIND, "name": owner.name, "uid": owner.uid }),
+        false => json!({ "$patch": "delete", "uid": owner.uid }),
+    };
+    let patch = Patch::Strategic(json!({ "metadata": { "ownerReferences": [reference] } }));
+    let patched = claims.patch_metadata(claim, &PatchParams::default(), &patch).await;
+    ignore_not_found(patched.map(|_| ()))
+        .map_err(apply_error("set the owner of PersistentVolumeClaim", claim))
 }
 
 /// Sets a PVC's storage request to `to`. Returns the API server's message if it rejects the expansion.

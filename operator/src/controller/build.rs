@@ -9,6 +9,7 @@ pub(crate) mod base_templates;
 pub(crate) mod bootstrap;
 #[cfg(test)]
 mod command_tests;
+pub(crate) mod connection_keys;
 pub(crate) mod disruption_budget;
 mod endpoint_slice;
 pub(crate) mod node_tls;
@@ -43,9 +44,10 @@ pub(crate) use endpoint_slice::{
     ANNOTATION_ACTIVATOR, ANNOTATION_WRITER, EndpointBackend, activator_slice, endpoint_slice,
 };
 pub(crate) use secret::{
-    DEFAULT_ADMIN_USER, GeneratedCredentials, connection_uri, credentials_secret, credentials_secret_name,
-    read_secret_value,
+    DEFAULT_ADMIN_USER, GeneratedCredentials, credentials_secret, credentials_secret_name, read_secret_value,
 };
+pub(crate) use service::ANNOTATION_NODE_PORT;
+pub(crate) use workload::ANNOTATION_AWAITS_SETUP;
 
 /// The `AuroraCluster` that owns the generated objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +98,8 @@ pub(crate) struct ObservedBuildInputs {
     /// The stage of the current backtrack, once the cluster has stopped serving for it.
     pub(crate) backtrack_stage: Option<BacktrackStage>,
     pub(crate) auto_pause: AutoPauseStage,
+    /// Whether the endpoints for applications stay closed, because the first setup has not completed.
+    pub(crate) awaits_setup: bool,
     /// The restore point that the storage nodes' disks still have to be initialized from.
     pub(crate) bootstrap: Option<DiskBootstrap>,
     /// If set, the storage Service selects only the pods whose backtrack label has this value, which excludes
@@ -175,8 +179,7 @@ pub(crate) fn desired_objects(
     objects.extend(custom_endpoints.map(|name| service::selectorless_service(desired, owner, name)));
     objects.extend(archive::build_archive_objects(desired, owner, settings, pinned));
     objects.extend(
-        (0..desired.instances)
-            .map(|ordinal| service::instance_service(desired, owner, ordinal, pinned.auto_pause)),
+        (0..desired.instances).map(|ordinal| service::instance_service(desired, owner, ordinal, pinned)),
     );
     objects
 }

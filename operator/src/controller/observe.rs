@@ -4,6 +4,8 @@
 mod activator;
 mod archive_revision;
 mod credentials;
+pub(crate) mod routing;
+mod templates;
 mod workloads;
 
 use std::collections::BTreeMap;
@@ -24,7 +26,7 @@ use node_api::{
 };
 
 use super::build::node_tls::PeerCertificates;
-use super::build::{ExistingWorkloads, GeneratedCredentials, OwnerCluster};
+use super::build::{ANNOTATION_AWAITS_SETUP, ExistingWorkloads, GeneratedCredentials, OwnerCluster};
 use super::operations::{self, ObservedOperations};
 use super::resolve::uses_node_tls;
 use super::volume_claims::{self, ObservedVolumeClaim};
@@ -32,13 +34,14 @@ use super::volume_snapshots::{self, ObservedVolumeSnapshots, SourceVolumeSnapsho
 use super::volumes::{self, ObservedVolumes};
 use super::{node_tls, provisioning, source_cluster};
 use crate::activator::ObservedActivator;
-use crate::child_cache::{ChildRef, ClusterRef, ObservedChild, ObservedPod};
+use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod};
 use crate::context::{AppliedObjects, Context, ReconcileCache};
 use crate::deletion_protection::ProtectionPolicyState;
 use crate::node_status::ObservedNode;
 use crate::requests::{ManifestRequestAnnotations, pending_request};
 pub(crate) use archive_revision::ArchiveRevision;
 use credentials::SecretState;
+pub(crate) use templates::ObservedTemplate;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ObserveError {
@@ -266,6 +269,12 @@ impl ObservedCluster {
         desired.hibernated && self.workloads.no_instance_pods
     }
 
+    /// Returns whether the endpoints are closed for the first setup, or `None` if the instance StatefulSet is missing.
+    pub(crate) fn awaits_setup(&self) -> Option<bool> {
+        let set = ChildRef { kind: ChildKind::StatefulSet, name: self.owner.name.clone() };
+        Some(self.children.get(&set)?.annotations.contains_key(ANNOTATION_AWAITS_SETUP))
+    }
+
     /// Returns whether any instance is reachable. If none is, the operator itself may be cut off from the
     /// network.
     pub(crate) fn reaches_any_instance(&self) -> bool {
@@ -306,6 +315,11 @@ pub(super) async fn observe(
     volume_snapshots::observe(context, at, spec, &mut observed).await;
     operations::observe(context, at, cluster, &mut observed).await;
     volume_claims::observe(context, at, spec, &mut observed).await?;
+    if volume_claims::awaits_deletion(&observed) {
+        return Ok(None);
+    }
+    templates::observe(context, at, spec, &mut observed).await?;
+    routing::observe(spec, &mut observed);
     archive_revision::observe(context, at, spec, &mut observed).await?;
     provisioning::observe(context, at, spec, &mut observed).await;
     Ok(Some(observed))
@@ -327,7 +341,7 @@ pub(super) async fn observe_running_state(
     let volumes = volumes.map_err(|source| ObserveError::Volumes(Box::new(source)))?;
     let verified_sizes = match &volumes {
         Some(volumes) => volumes.verified_sizes(desired),
-        None => state.cache.volumes.filter(|sizes| sizes.matches_spec(desired)),
+        None => state.cache.volumes.clone().filter(|sizes| sizes.matches_spec(desired)),
     };
     let pods: BTreeMap<String, ObservedPod> =
         context.pods.for_cluster(at).into_iter().map(|(child, pod)| (child.name, pod)).collect();
@@ -388,12 +402,8 @@ pub(super) async fn observe_running_state(
         cache: ReconcileCache {
             secret: credentials.secret.cache_entry().cloned(),
             secret_changed_at: credentials.changed_at,
-            certificates_checked_at: state.cache.certificates_checked_at,
             volumes: verified_sizes,
-            volume_snapshots: state.cache.volume_snapshots,
-            provisioning: state.cache.provisioning,
-            archive_revision: state.cache.archive_revision,
-            claims_listed_at: state.cache.claims_listed_at,
+            ..state.cache
         },
     };
     activator::observe(context, at, desired, &mut observed);

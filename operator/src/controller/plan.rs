@@ -13,14 +13,15 @@ mod archive;
 pub(crate) mod auto_pause;
 pub(crate) mod backtrack;
 pub(crate) mod bootstrap;
-mod endpoints;
+pub(crate) mod endpoints;
 mod failover;
 pub(crate) mod image;
+mod node_ports;
 pub(crate) mod node_tls;
 pub(crate) mod operations;
 mod requests;
 pub(crate) mod rollout;
-mod secret;
+pub(crate) mod secret;
 pub(crate) mod settings;
 pub(crate) mod setup;
 pub(crate) mod snapshots;
@@ -35,6 +36,7 @@ use kube::runtime::events::EventType;
 use node_api::{PauseRequest, SettingsUpdate};
 use serde_json::Value;
 
+use super::build::connection_keys::SecretKeys;
 use super::build::{self, DesiredObject};
 use super::observe::ObservedCluster;
 use super::resolve::DesiredCluster;
@@ -97,6 +99,10 @@ pub(crate) enum ReconcileStep {
     ExpandClaim { claim: String, to: String },
     /// Sets annotations on a PVC. A null value removes an annotation.
     AnnotateClaim { claim: String, annotations: Value },
+    /// Adds or removes the owner reference through which a PVC is deleted with the cluster.
+    SetClaimOwner { claim: String, is_owned: bool },
+    /// Brings the addresses and URIs in a generated Secret up to date.
+    UpdateSecretKeys { secret: ChildRef, addresses: SecretKeys },
     /// Deletes the object but orphans its dependents. The next reconciliation recreates the object, which
     /// then adopts the orphans.
     DeleteOrphaning(ChildRef),
@@ -168,6 +174,7 @@ pub(crate) fn plan(
     }
     // Annotate the PVCs first, so that they record a backtrack before any disk's data is replaced.
     steps.extend(super::volume_claims::steps(desired, observed));
+    steps.extend(node_ports::release_steps(desired, observed, &objects));
     let orphans = find_obsolete_children(observed, &objects, desired);
     steps
         .extend(objects.into_iter().filter(|object| needs_apply(observed, object)).map(ReconcileStep::Apply));
@@ -181,6 +188,8 @@ pub(crate) fn plan(
             .map(|(pod, zone)| ReconcileStep::SetZoneLabel { pod, zone }),
     );
     steps.extend(secret::steps(observed));
+    steps.extend(secret::key_steps(desired, observed));
+    steps.extend(settings::downgrade_warning(desired, observed));
     steps.extend(settings::steps(desired, observed));
     let (backtrack_steps, requested_backtrack) = backtrack::steps(desired, observed);
     steps.extend(backtrack_steps);

@@ -1,6 +1,7 @@
 //! Resolves a validated spec against the observed state: fills in the values that the operator chooses, and
 //! accounts for a bootstrap or backtrack in progress. This step does no I/O and modifies neither input.
 
+use crds::setup::SetupSpec;
 use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 
@@ -8,6 +9,7 @@ use super::build::ObservedBuildInputs;
 use super::observe::ObservedCluster;
 use super::plan::bootstrap::{BootstrapState, bootstrap_state};
 use super::plan::{auto_pause, backtrack, image, node_tls};
+use super::status::setup::is_initialized;
 use super::volume_snapshots::SourceVolumeSnapshot;
 
 /// The state toward which one reconciliation moves a cluster.
@@ -37,6 +39,10 @@ pub(crate) fn resolve(
         workloads: observed.workloads.clone(),
         settings_generation: Some(observed.settings_generation()),
         backtrack_stage,
+        // Endpoints are closed only from the start, so a cluster that has served, in any release, keeps serving.
+        awaits_setup: spec.setup != SetupSpec::default()
+            && !is_initialized(&observed.status)
+            && observed.awaits_setup().unwrap_or(true),
         auto_pause: auto_pause::stage(&spec, observed),
         bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),
         storage_fence: backtrack::backtrack_selector_label(&spec, observed),
@@ -77,13 +83,28 @@ mod tests {
 
     use super::*;
     use crate::controller::build::tests::shop;
-    use crate::controller::plan::tests::{IMAGE, observed_cluster};
+    use crate::controller::plan::tests::{IMAGE, observed_cluster, set_awaits_setup};
 
     #[test]
     fn existing_cluster_keeps_its_image_and_tls_mode() {
         let desired = resolve(&shop(|_| {}), &observed_cluster("Wrr"), "example.org/borealis:9");
         assert_eq!(desired.spec.image.as_deref(), Some(IMAGE));
         assert_eq!(desired.spec.between_nodes, Some(NodeTlsMode::Disabled));
+    }
+
+    #[test]
+    fn only_a_new_cluster_closes_its_endpoints_until_the_setup_is_complete() {
+        let desired = shop(|spec| spec.users = serde_json::from_str(r#"[{"name": "web"}]"#).unwrap());
+        let is_closed = |observed: &ObservedCluster| resolve(&desired, observed, IMAGE).pinned.awaits_setup;
+        let mut observed = observed_cluster("Wrr");
+        assert!(is_closed(&observed) && !resolve(&shop(|_| {}), &observed, IMAGE).pinned.awaits_setup);
+        set_awaits_setup(&mut observed, false);
+        assert!(!is_closed(&observed), "an earlier release has created the cluster");
+        set_awaits_setup(&mut observed, true);
+        assert!(is_closed(&observed));
+        observed.status.conditions =
+            serde_json::from_str(r#"[{"type": "Initialized", "status": "True"}]"#).unwrap();
+        assert!(!is_closed(&observed));
     }
 
     #[test]

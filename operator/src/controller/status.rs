@@ -11,6 +11,7 @@ mod faults;
 mod hibernation;
 mod name_conflicts;
 mod parameters;
+mod pending_changes;
 mod protection;
 mod ready_gates;
 pub(crate) mod setup;
@@ -150,7 +151,7 @@ pub(crate) fn next_status(
         credentials_secret: desired.secret_name.clone(),
         conditions,
     };
-    ready_gates::apply_gates(status, observed)
+    ready_gates::apply_gates(status, desired, observed, outcome)
 }
 
 /// Returns the conditions that do not depend on the health of the instances and storage nodes.

@@ -1,9 +1,13 @@
-//! Manages a cluster's PersistentVolumeClaims. They outlive the resource, so they carry the state that a
+//! Manages a cluster's PersistentVolumeClaims. By default they outlive the resource, so they carry the state that a
 //! recreated resource needs, and annotations that protect them from tools that prune unowned objects.
+//!
+//! With `spec.deleteVolumes`, the resource owns them. A StatefulSet's retention policy would not do, because the
+//! operator deletes StatefulSets to expand volumes or to remove the archive.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use crds::cluster::KIND;
 use crds::names::{APPLICATION, ClusterName, LABEL_INSTANCE, LABEL_NAME};
 use crds::status::RequestedBacktrack;
 use crds::validate::ValidatedCluster;
@@ -30,6 +34,8 @@ pub(crate) struct ObservedVolumeClaim {
     pub(crate) name: String,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) annotations: BTreeMap<String, String>,
+    /// UID of the `AuroraCluster` of this name with which Kubernetes deletes the PVC.
+    pub(crate) owner: Option<String>,
 }
 
 impl ObservedVolumeClaim {
@@ -52,7 +58,7 @@ impl ObservedVolumeClaim {
     }
 }
 
-/// Lists the PVCs before a StatefulSet is created, during a backtrack, and otherwise once a minute.
+/// Lists the PVCs before a StatefulSet is created, during a backtrack, after a change of the spec, and otherwise once a minute.
 ///
 /// # Errors
 ///
@@ -68,7 +74,8 @@ pub(super) async fn observe(
     let is_steady = has_set(desired.name.storage())
         && (!has_archive || has_set(desired.name.archive_stateful_set()))
         && backtrack::required_backtrack(observed).is_none();
-    if is_steady && observed.cache.claims_listed_at.is_some_and(|listed| listed.elapsed() < LIST_INTERVAL) {
+    let is_recent = observed.cache.claims_listed_at.is_some_and(|listed| listed.elapsed() < LIST_INTERVAL);
+    if is_steady && is_recent && observed.status.observed_generation == observed.generation {
         return Ok(());
     }
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);
@@ -88,6 +95,11 @@ pub(super) async fn observe(
             name: claim.name_any(),
             labels: claim.labels().clone(),
             annotations: claim.annotations().clone(),
+            owner: claim
+                .owner_references()
+                .iter()
+                .find(|owner| owner.kind == KIND && owner.name == at.name)
+                .map(|owner| owner.uid.clone()),
         });
     let used: Vec<ObservedVolumeClaim> = used.collect();
     let all_exist = used.len() >= usize::from(desired.storage_nodes) + usize::from(has_archive);
@@ -97,7 +109,24 @@ pub(super) async fn observe(
     Ok(())
 }
 
-/// Plans updates of the PVCs' annotations. The annotations cannot be set in the StatefulSet's claim template,
+/// Returns whether a new cluster must wait until Kubernetes has deleted the PVCs of its predecessor. It would otherwise
+/// start with some of the old disks.
+pub(crate) fn awaits_deletion(observed: &ObservedCluster) -> bool {
+    let mut owners = observed.claims.iter().flatten().filter_map(|claim| claim.owner.as_ref());
+    observed.workloads.is_new_cluster() && owners.any(|owner| *owner != observed.owner.uid)
+}
+
+/// Plans the changes of the PVCs' owner references that `spec.deleteVolumes` requires.
+pub(crate) fn owner_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
+    let outdated = observed.claims.iter().flatten().filter(|claim| {
+        let is_owned = claim.owner.as_ref() == Some(&observed.owner.uid);
+        is_owned != desired.delete_volumes && (is_owned || claim.is_usable_by(&desired.name))
+    });
+    let is_owned = desired.delete_volumes;
+    outdated.map(|claim| ReconcileStep::SetClaimOwner { claim: claim.name.clone(), is_owned }).collect()
+}
+
+/// Plans updates of the PVCs' annotations and owners. The annotations cannot be set in the StatefulSet's claim template,
 /// which is immutable.
 pub(crate) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let update = |claim: &ObservedVolumeClaim| {
@@ -120,5 +149,6 @@ pub(crate) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
         .flatten()
         .filter(|claim| claim.is_usable_by(&desired.name))
         .filter_map(update)
+        .chain(owner_steps(desired, observed))
         .collect()
 }

@@ -110,3 +110,11 @@ fn endpoint_that_auto_pause_holds_is_left_unchanged() {
     slice.annotations_mut().insert(ANNOTATION_ACTIVATOR.to_owned(), "10.9.0.1:40000".to_owned());
     assert!(!is_outdated(Some(&slice), &endpoint_for("rWr", 2)));
 }
+
+#[test]
+fn writer_is_not_published_before_the_first_setup() {
+    let mut children = children();
+    let set = children.get_mut(&ChildRef { kind: ChildKind::StatefulSet, name: "shop".to_owned() }).unwrap();
+    set.annotations.insert(ANNOTATION_AWAITS_SETUP.to_owned(), "true".to_owned());
+    assert_eq!(compute_desired_endpoint(&cluster_ref(), &children, &instances("Wrr", "")), None);
+}

@@ -13,7 +13,7 @@ use super::client::{CLUSTERS, Kubectl, print_line};
 use super::cluster::{cluster_name, is_condition_true, require_archive, require_not_paused, resolve_cluster};
 use super::error::PluginError;
 use super::status::list_events;
-use crate::operations::status::has_only_setup_failure;
+use crate::operations::status::{has_only_pending_change, has_only_setup_failure};
 use crate::requests::{pending_request, unique_request_annotation_value};
 
 /// How long to wait for the operator to start the backtrack.
@@ -53,6 +53,7 @@ pub(super) fn backtrack(
         let status = cluster.status.clone().unwrap_or_default();
         let is_serving = is_condition_true(&cluster, ConditionType::Ready)
             || has_only_setup_failure(&cluster)
+            || has_only_pending_change(&cluster)
             || (status.incomplete_backtrack.is_some() && status.phase == Phase::Degraded.to_string());
         let seconds = started_at.elapsed().as_secs_f64();
         if let Some(other) = current_target(&cluster).filter(|target| *target != to) {

@@ -88,7 +88,9 @@ fn clone_spec(source: &AuroraCluster, name: &str, bootstrap: BootstrapSpec) -> A
     }
     // The annotations of a Service can claim the source's DNS name. The type is reset with them, because an
     // internal load balancer would become public without its annotations.
-    let service = Some(source.spec.service.clone()).filter(|service| service.annotations.is_empty());
+    let mut service = source.spec.service.clone();
+    service.node_ports.clear();
+    let service = Some(service).filter(|service| service.annotations.is_empty());
     AuroraClusterSpec {
         bootstrap: Some(bootstrap),
         endpoints,
@@ -191,6 +193,8 @@ mod tests {
         unannotated.spec.service.annotations.clear();
         let spec = clone_spec(&unannotated, "other", BootstrapSpec::default());
         assert_eq!(spec.service, unannotated.spec.service);
+        unannotated.spec.service.node_ports.insert("shop-0".to_owned(), 30000);
+        assert_eq!(clone_spec(&unannotated, "other", BootstrapSpec::default()).service, spec.service);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use crds::cluster::{AuroraCluster, ClusterMode};
+use crds::cluster::{AuroraCluster, ClusterMode, KIND};
 use crds::conditions::{ConditionReason, ConditionType};
 use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::{RealismSpec, max_failover_delay};
@@ -70,7 +70,7 @@ fn to_json(cluster: &AuroraCluster, fault_rules: Option<Vec<FaultRule>>) -> Valu
 
 /// Formats a cluster's status for the terminal.
 fn format_status(cluster: &AuroraCluster) -> String {
-    let Some(status) = &cluster.status else {
+    let Some(status) = cluster.status.as_ref().filter(|status| !status.phase.is_empty()) else {
         return format!(
             "{}: no status yet; the operator has not reconciled this cluster",
             cluster_name(cluster)
@@ -186,7 +186,10 @@ pub(super) fn fail_over(
     let started_at = Instant::now();
     let parameters = cluster.spec.realism.as_ref().map(RealismSpec::parameters).unwrap_or_default();
     let timeout = kubectl.timeout.min(FAILOVER_TIMEOUT + max_failover_delay(&parameters));
-    while started_at.elapsed() < timeout {
+    let mut is_expired = false;
+    while !is_expired {
+        // The last poll starts after the deadline, so that a slow request cannot hide a promotion.
+        is_expired = started_at.elapsed() >= timeout;
         let status = kubectl.get_cluster(name)?.status.unwrap_or_default();
         if let (true, Some(writer)) = (status.epoch > before.epoch, &status.writer) {
             let took = status.last_failover.and_then(|last| last.milliseconds);
@@ -210,17 +213,17 @@ pub(super) fn fail_over(
     Err(PluginError::FailoverTimeout { seconds: timeout.as_secs(), name: name.to_owned() })
 }
 
-/// Returns the identity and message of each of the cluster's events that has one of these reasons.
+/// Returns the identity and message of each of the cluster's warning events that has one of these reasons.
 pub(super) fn list_events(
     kubectl: &Kubectl,
     cluster: &str,
     reasons: &[&str],
 ) -> Result<Vec<(String, String)>, PluginError> {
-    let events: Value = kubectl.get_json(&["get", "events.events.k8s.io"])?;
+    let selector = format!("regarding.kind={KIND},regarding.name={cluster},type=Warning");
+    let events: Value = kubectl.get_json(&["get", "events.events.k8s.io", "--field-selector", &selector])?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let refusals = list_items(&events).filter(|event| {
-        event["regarding"]["name"] == cluster && reasons.iter().any(|reason| event["reason"] == *reason)
-    });
+    let refusals =
+        list_items(&events).filter(|event| reasons.iter().any(|reason| event["reason"] == *reason));
     let identity =
         |event: &Value| format!("{} {}", event["metadata"]["uid"], event["metadata"]["resourceVersion"]);
     Ok(refusals.map(|event| (identity(event), text(&event["note"]))).collect())

@@ -45,6 +45,8 @@ fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError>
         let cluster = kubectl.get_cluster(name)?;
         let status = cluster.status.clone().unwrap_or_default();
         let is_current = Some(status.observed_generation) == cluster.metadata.generation;
+        let is_finishing = find_condition(&cluster, ConditionType::Ready)
+            .is_some_and(|ready| ready.reason == ConditionReason::EndpointsPending.to_string());
         match find_condition(&cluster, ConditionType::Updating).filter(|_| is_current) {
             Some(condition) if condition.status == "True" => {
                 if last_message != condition.message {
@@ -55,6 +57,7 @@ fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError>
                     return Err(PluginError::UpgradeStalled { cause: condition.message.clone() });
                 }
             }
+            Some(_) if is_finishing => {}
             Some(condition) => {
                 print_line(&format!("{name}: {}", condition.message));
                 return Ok(ExitCode::SUCCESS);

@@ -72,6 +72,16 @@ pub(crate) fn has_only_setup_failure(cluster: &AuroraCluster) -> bool {
         && status.conditions.iter().any(|condition| has_reason(condition, &[SetupFailed, OutcomeUnknown]))
 }
 
+/// Returns whether the cluster is healthy, and `Ready` waits only for a change of the spec. Such a change can take long
+/// or need a correction, so operations do not wait for it.
+pub(crate) fn has_only_pending_change(cluster: &AuroraCluster) -> bool {
+    use ConditionReason::{ChangePending, Growing, GrowthRefused, ParametersRefused, Replacing};
+    let reasons =
+        [ChangePending, Growing, GrowthRefused, ParametersRefused, Replacing].map(|it| it.to_string());
+    find_condition(cluster, ConditionType::Ready).is_some_and(|ready| reasons.contains(&ready.reason))
+        && cluster.status.as_ref().is_some_and(|status| status.phase == Phase::Available.to_string())
+}
+
 /// Returns whether an operation on the cluster may start.
 pub(crate) fn accepts_operations(cluster: &AuroraCluster) -> bool {
     require_ready(&cluster.name_any(), Some(cluster)).is_ok()
@@ -110,6 +120,7 @@ fn require_ready<'a>(
         let cause = match find_condition(cluster, kind).filter(|_| is_current) {
             Some(condition) if condition.status == "True" => continue,
             Some(_) if kind == ConditionType::Ready && has_only_setup_failure(cluster) => continue,
+            Some(_) if kind == ConditionType::Ready && has_only_pending_change(cluster) => continue,
             Some(condition) => &condition.message,
             None => "the operator has not applied the cluster's spec yet",
         };
@@ -236,4 +247,28 @@ fn recorded_backtrack(
         }
     };
     OperationState::new(record.phase, reason, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn operations_wait_for_a_failed_pod_but_not_for_a_refused_change() {
+        let accepts = |phase: &str, reason: &str| {
+            let mut cluster =
+                AuroraCluster::new("shop", from_value(json!({ "backtrackWindow": "1h" })).unwrap());
+            let ready = json!({ "type": "Ready", "status": "False", "reason": reason });
+            let conditions = json!([ready, { "type": "Backtrack", "status": "True" }]);
+            cluster.metadata.generation = Some(2);
+            cluster.status =
+                from_value(json!({ "observedGeneration": 2, "phase": phase, "conditions": conditions }))
+                    .unwrap();
+            accepts_operations(&cluster)
+        };
+        assert!(accepts("Available", "ParametersRefused") && accepts("Available", "Replacing"));
+        assert!(!accepts("Degraded", "InstancesUnavailable") && !accepts("Creating", "ChangePending"));
+    }
 }

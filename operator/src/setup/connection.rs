@@ -52,7 +52,7 @@ impl Credentials {
 }
 
 /// Removes the line break with which a value from a file usually ends, as the instances do.
-pub(super) fn trim_line_break(value: &str) -> String {
+pub(crate) fn trim_line_break(value: &str) -> String {
     value.trim_end_matches(['\n', '\r']).to_owned()
 }
 

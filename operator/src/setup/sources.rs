@@ -16,6 +16,7 @@ use serde_json::json;
 use super::SetupTask;
 use super::connection::{Credentials, trim_line_break};
 use crate::child_cache::ClusterRef;
+use crate::controller::build::connection_keys::with_uris;
 use crate::controller::build::read_secret_value;
 use crate::controller::observe::random_token;
 use crate::controller::ownership::is_owned;
@@ -147,6 +148,8 @@ impl Sources {
                 let password =
                     random_token(24).map_err(|error| SourceError::Unavailable(error.to_string()))?;
                 template["stringData"]["password"] = json!(password);
+                let keys = serde_json::from_value(template["stringData"].take()).expect("the keys are text");
+                template["stringData"] = json!(with_uris(keys));
                 let secret = serde_json::from_value(template).expect("the template is a Secret");
                 self.api::<Secret>().create(&PostParams::default(), &secret).await.map_err(failed("create"))
             }

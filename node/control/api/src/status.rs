@@ -317,6 +317,9 @@ pub struct SettingsStatus {
     /// user.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ineffective: BTreeMap<String, String>,
+    /// Whether the binary log has yet to be turned on or off as the parameters say, which happens in the background.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub binary_log_pending: bool,
 }
 
 #[cfg(test)]

@@ -18,8 +18,9 @@ use crate::data_dir::{DataDir, PlaygroundMetadata, command_hint};
 const DEFAULT_MANIFEST: &str = include_str!("../../../../examples/single-master.yaml");
 
 /// The fields of `spec` that only the Kubernetes operator acts on.
-const KUBERNETES_ONLY_FIELDS: [&str; 8] = [
+const KUBERNETES_ONLY_FIELDS: [&str; 9] = [
     "credentials",
+    "deleteVolumes",
     "deletionProtection",
     "endpoints",
     "image",

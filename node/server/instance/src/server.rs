@@ -298,6 +298,9 @@ impl MysqlServer {
     pub(crate) fn requests_binary_log(&self) -> bool {
         self.backend.instance.variables.requests_binary_log()
     }
+    pub(crate) fn is_binary_log_pending(&self) -> bool {
+        self.requests_binary_log() != self.backend.instance.variables.is_binary_log_open()
+    }
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
         let mut all = self.backend.instance.variables.ineffective_parameters();
         if self.enabled_lock_server().is_some_and(|link| link.needs_storage_upgrade()) {

@@ -51,7 +51,7 @@ pub struct SettingsManager {
     volume: Arc<VolumeHandle>,
     /// Serializes changes, and stays locked while they wait for the storage nodes.
     state: Mutex<SettingsState>,
-    /// Everything but the ineffective parameters, which the server knows.
+    /// Everything but the ineffective parameters and the state of the binary log, which the server knows.
     status: Mutex<(SettingsStatus, Weak<MysqlServer>)>,
     /// `None` until the settings have been compared with the record, and after an error.
     confirmation: Mutex<Option<SettingsConfirmation>>,
@@ -97,7 +97,8 @@ impl SettingsManager {
     pub fn status(&self) -> SettingsStatus {
         let (status, server) = self.status.lock().clone();
         let ineffective = server.upgrade().map(|server| server.ineffective_parameters()).unwrap_or_default();
-        SettingsStatus { ineffective, ..status }
+        let binary_log_pending = server.upgrade().is_some_and(|server| server.is_binary_log_pending());
+        SettingsStatus { ineffective, binary_log_pending, ..status }
     }
 
     /// Applies the settings of a request. A writer stores them first. If it cannot, it applies them anyway, since

@@ -24,6 +24,8 @@ use super::pod_settings::apply_pod_settings;
 pub(crate) const ANNOTATION_BASE_TEMPLATES: &str = "borealis.dev/frames";
 /// Annotation with a pod's [`pod_revision`].
 pub(crate) const ANNOTATION_REVISION: &str = "borealis.dev/revision";
+/// The annotation that `kubectl rollout restart` sets in a pod template.
+pub(crate) const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// Number of images whose base templates are kept: the current one, and earlier ones for a downgrade.
 const BASE_TEMPLATES_MAX: usize = 3;
@@ -40,6 +42,13 @@ pub(crate) struct BaseTemplates {
     /// Absent until this operator sets the instances' image, because an earlier operator's template must not change.
     #[serde(skip_serializing_if = "Option::is_none")]
     settings: Option<TemplateSettings>,
+    /// The [`ANNOTATION_RESTARTED_AT`] that the template had before an operator acted on it, or an empty string.
+    /// Acting on that request would restart the pods at an upgrade of the operator.
+    #[serde(rename = "ignoredRestart", skip_serializing_if = "Option::is_none")]
+    ignored_restart: Option<String>,
+    /// The [`ANNOTATION_RESTARTED_AT`] that the pods must have.
+    #[serde(skip)]
+    pub(crate) requested_restart: Option<String>,
 }
 
 /// The generation in which the parameters and promotion tiers of a pod template last changed.
@@ -82,8 +91,14 @@ impl BaseTemplates {
         BaseTemplates {
             images: vec![PodTemplateForImage { image, base_template: template.clone() }],
             legacy_revision,
-            settings: None,
+            ..BaseTemplates::default()
         }
+    }
+
+    /// Records the [`ANNOTATION_RESTARTED_AT`] of the StatefulSet's current template.
+    pub(crate) fn observe_restart(&mut self, restarted_at: Option<&str>) {
+        let ignored = self.ignored_restart.get_or_insert_with(|| restarted_at.unwrap_or_default().to_owned());
+        self.requested_restart = restarted_at.filter(|at| *at != ignored.as_str()).map(str::to_owned);
     }
 
     /// Returns the annotation that stores these templates.

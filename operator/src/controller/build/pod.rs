@@ -190,7 +190,7 @@ fn add_container_defaults(mut container: Value) -> Value {
 }
 
 /// Returns the user's overrides for a component's pods.
-pub(super) fn component_overrides(desired: &ValidatedCluster, component: Component) -> &PodTemplate {
+pub(crate) fn component_overrides(desired: &ValidatedCluster, component: Component) -> &PodTemplate {
     match component {
         Component::Instance => &desired.instance_template,
         Component::Storage => &desired.storage_template,

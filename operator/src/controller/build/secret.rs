@@ -2,16 +2,14 @@
 
 use crds::certificates::{self, CertificateError, ServerCertificates};
 use crds::cluster::AuroraCluster;
-use crds::cluster::ClusterMode;
 use crds::names::ClusterDomain;
 use crds::rules::INSTANCES_MAX;
 use crds::validate::ValidatedCluster;
-use form_urlencoded::byte_serialize;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use node_api::MYSQL_PORT;
 use serde_json::json;
 
+use super::connection_keys::{address_keys, with_uris};
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
 use crate::child_cache::ChildKind;
 
@@ -74,33 +72,15 @@ pub(crate) fn credentials_secret(
     credentials: &GeneratedCredentials,
 ) -> DesiredObject {
     let GeneratedCredentials { user, password, certificates, domain } = credentials;
-    let service = match desired.mode {
-        ClusterMode::SingleMaster => desired.name.cluster_endpoint(),
-        ClusterMode::MultiMaster => desired.name.instance(0),
-    };
-    let host = domain.host(&service, &owner.namespace);
-    let database = &desired.database;
-    let data = json!({
-        "type": "Opaque",
-        "stringData": {
-            "username": user,
-            "password": password,
-            "host": host,
-            "port": MYSQL_PORT.to_string(),
-            "database": database,
-            "uri": connection_uri(user, password, &host, database),
-            "ca.crt": certificates.authority,
-            "tls.crt": certificates.certificate,
-            "tls.key": certificates.key,
-        }
-    });
+    let mut keys = address_keys(desired, &owner.namespace, domain, None);
+    let generated = [
+        ("username", user),
+        ("password", password),
+        ("ca.crt", &certificates.authority),
+        ("tls.crt", &certificates.certificate),
+        ("tls.key", &certificates.key),
+    ];
+    keys.extend(generated.map(|(key, value)| (key.to_owned(), value.clone())));
+    let data = json!({ "type": "Opaque", "stringData": with_uris(keys) });
     new_object(ChildKind::Secret, "v1", owned_metadata(owner, &desired.name, &desired.secret_name, &[]), data)
-}
-
-/// Returns a `mysql://` connection URI.
-pub(crate) fn connection_uri(user: &str, password: &str, host: &str, database: &str) -> String {
-    // Use form encoding, except for spaces: in a URI's user info, `+` is a literal plus sign.
-    let encoded = |value: &str| byte_serialize(value.as_bytes()).collect::<String>().replace('+', "%20");
-    let [user, password] = [user, password].map(encoded);
-    format!("mysql://{user}:{password}@{host}:{MYSQL_PORT}/{database}")
 }

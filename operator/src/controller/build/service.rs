@@ -11,11 +11,15 @@ use node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use serde_json::{Value, json};
 
 use super::bootstrap::LABEL_BACKTRACK;
-use super::{DesiredObject, ObservedBuildInputs, OwnerCluster, new_object, owned_metadata};
+use super::{
+    ANNOTATION_AWAITS_SETUP, DesiredObject, ObservedBuildInputs, OwnerCluster, new_object, owned_metadata,
+};
 use crate::child_cache::ChildKind;
 
 /// A label that no pod has.
 const LABEL_AUTO_PAUSED: &str = "borealis.dev/auto-paused";
+/// Annotation of a Service with its fixed node port, because the caches hold only metadata.
+pub(crate) const ANNOTATION_NODE_PORT: &str = "borealis.dev/node-port";
 
 /// Builds the headless Service through which nodes find the storage nodes, including those that are not
 /// ready.
@@ -68,10 +72,14 @@ pub(super) fn selectorless_service(
     owner: &OwnerCluster,
     name: String,
 ) -> DesiredObject {
-    let metadata = with_service_annotations(desired, owned_metadata(owner, &desired.name, &name, &[]));
-    let spec = json!({
-        "spec": { "type": service_type(desired), "ports": [port("mysql", MYSQL_PORT)] }
-    });
+    let mut metadata = owned_metadata(owner, &desired.name, &name, &[]);
+    metadata["annotations"] = json!(desired.service.annotations);
+    let mut mysql = port("mysql", MYSQL_PORT);
+    if let Some(node_port) = desired.service.node_ports.get(&name) {
+        mysql["nodePort"] = json!(node_port);
+        metadata["annotations"][ANNOTATION_NODE_PORT] = json!(node_port.to_string());
+    }
+    let spec = json!({ "spec": { "type": desired.service.service_type, "ports": [mysql] } });
     new_object(ChildKind::Service, "v1", metadata, spec)
 }
 
@@ -83,7 +91,7 @@ pub(super) fn instance_service(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     ordinal: u16,
-    auto_pause: AutoPauseStage,
+    pinned: &ObservedBuildInputs,
 ) -> DesiredObject {
     let name = desired.name.instance(ordinal);
     if desired.mode == ClusterMode::SingleMaster {
@@ -91,29 +99,18 @@ pub(super) fn instance_service(
     }
     let mut selector = desired.name.selector(Component::Instance);
     selector.insert("statefulset.kubernetes.io/pod-name".to_owned(), name.clone());
-    if matches!(auto_pause, AutoPauseStage::Pausing | AutoPauseStage::Paused) {
+    if matches!(pinned.auto_pause, AutoPauseStage::Pausing | AutoPauseStage::Paused) {
         // Only the activator's EndpointSlice may have an address. Without any selector, Kubernetes would leave its
         // own slice as it is.
         selector.insert(LABEL_AUTO_PAUSED.to_owned(), "true".to_owned());
     }
-    let metadata = with_service_annotations(desired, owned_metadata(owner, &desired.name, &name, &[]));
-    let spec = json!({
-        "spec": {
-            "type": service_type(desired),
-            "selector": selector,
-            "ports": [port("mysql", MYSQL_PORT)],
-        }
-    });
-    new_object(ChildKind::Service, "v1", metadata, spec)
-}
-
-fn with_service_annotations(desired: &ValidatedCluster, mut metadata: Value) -> Value {
-    metadata["annotations"] = json!(desired.service.annotations);
-    metadata
-}
-
-fn service_type(desired: &ValidatedCluster) -> Value {
-    json!(desired.service.service_type)
+    if pinned.awaits_setup {
+        // Applications use these endpoints in multi-master mode. No pod has this label either.
+        selector.insert(ANNOTATION_AWAITS_SETUP.to_owned(), "true".to_owned());
+    }
+    let mut service = selectorless_service(desired, owner, name);
+    service.body["spec"]["selector"] = json!(selector);
+    service
 }
 
 pub(super) fn port(name: &str, number: u16) -> Value {

@@ -2,13 +2,14 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crds::cluster::{ClusterMode, PodTemplate};
+use crds::cluster::PodTemplate;
 use crds::names::{ClusterDomain, LABEL_INSTANCE, LABEL_NAME};
 use crds::setup::{ImportSource, UserSpec};
 use crds::validate::ValidatedCluster;
 use node_api::MYSQL_PORT;
 use serde_json::{Value, json};
 
+use super::connection_keys::address_keys;
 use super::{OwnerCluster, owned_metadata, pod, pod_settings};
 use crate::context::OperatorSettings;
 use crate::setup::import::MISMATCH_EXIT_CODE;
@@ -87,25 +88,19 @@ pub(crate) fn import_job(
     })
 }
 
-/// Builds a user's Secret, except for the password.
+/// Builds a user's Secret, except for the password and the URIs that contain it.
 pub(crate) fn user_secret(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     domain: &ClusterDomain,
     user: &UserSpec,
 ) -> Value {
-    let service = match desired.mode {
-        ClusterMode::SingleMaster => desired.name.cluster_endpoint(),
-        ClusterMode::MultiMaster => desired.name.instance(0),
-    };
+    let mut keys = address_keys(desired, &owner.namespace, domain, Some(user));
+    keys.insert("username".to_owned(), user.name.clone());
     json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": owned_metadata(owner, &desired.name, &user.generated_secret_name(&owner.name), &[]),
-        "stringData": {
-            "username": user.name,
-            "host": domain.host(&service, &owner.namespace),
-            "port": MYSQL_PORT.to_string(),
-        },
+        "stringData": keys,
     })
 }

@@ -14,6 +14,10 @@ use super::{
 use crate::child_cache::ChildKind;
 use crate::context::OperatorSettings;
 
+/// Annotation of the instance StatefulSet while the endpoints for applications are closed for the first setup. It is
+/// not in the status, because `endpoint_publisher` reads only child objects.
+pub(crate) const ANNOTATION_AWAITS_SETUP: &str = "borealis.dev/awaits-setup";
+
 /// Builds the storage StatefulSet with its volume claim template.
 pub(super) fn storage_stateful_set(
     desired: &ValidatedCluster,
@@ -55,6 +59,9 @@ pub(super) fn instance_stateful_set(
     let is_active = ActiveComponents::compute(desired, pinned).instances;
     set.body["spec"]["replicas"] = json!(if is_active { desired.instances } else { 0 });
     set.body["spec"]["serviceName"] = json!(desired.name.instances());
+    if pinned.awaits_setup {
+        set.body["metadata"]["annotations"][ANNOTATION_AWAITS_SETUP] = json!("true");
+    }
     set
 }
 

@@ -115,13 +115,13 @@ fn obstacle(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<&'
         || !settings::steps(desired, observed).is_empty();
     if observed.paused {
         Some("reconciliation is paused")
+    } else if !settings::rejected_parameters(desired, observed).is_empty() {
+        // Only running instances report them, and they would prevent the instances from starting again.
+        Some("some parameters were rejected")
     } else if desired.hibernated || !is_ready {
         Some("the cluster is not ready")
     } else if statuses.any(|status| status.idle_seconds.is_none()) {
         Some("the cluster's image does not support auto-pause: upgrade it")
-    } else if !settings::rejected_parameters(desired, observed).is_empty() {
-        // Only running instances report them, and they would prevent the instances from starting again.
-        Some("some parameters were rejected")
     } else {
         is_changing.then_some("an operation is in progress")
     }

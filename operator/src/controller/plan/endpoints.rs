@@ -1,5 +1,8 @@
 //! Plans the EndpointSlices of the reader, instance and custom endpoints, and the pods' role labels. In
 //! multi-master mode the instance Services have selectors, so Kubernetes manages their slices.
+//!
+//! Until the first setup has completed, only the instance endpoints of a single-master cluster have backends. They are
+//! for administrators, who may have to repair the setup.
 
 use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
@@ -43,6 +46,22 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
     steps
 }
 
+/// Returns whether the endpoints are open and, in single-master mode, the cluster endpoint points to the writer.
+pub(crate) fn are_published(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
+    let is_published =
+        |(writer, epoch)| is_published_writer(&published_writer(desired, observed), writer, epoch);
+    !awaits_setup(observed) && observed.writer(desired).is_none_or(is_published)
+}
+
+fn awaits_setup(observed: &ObservedCluster) -> bool {
+    observed.awaits_setup() == Some(true)
+}
+
+fn is_published_writer(published: &PublishedWriter, writer: &ObservedInstance, epoch: u64) -> bool {
+    let identity = writer.pod.as_ref().and_then(EndpointBackend::from_pod).map(|backend| backend.identity());
+    identity.is_some_and(|writer| *published == PublishedWriter { epoch, writer })
+}
+
 fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let published = published_writer(desired, observed);
     // Ignore a writer whose epoch is older than that of the writer that the cluster endpoint points to. The
@@ -55,8 +74,7 @@ fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -
             plan_endpoint_slices(desired, observed, None)
         };
     };
-    let identity = writer.pod.as_ref().and_then(EndpointBackend::from_pod).map(|backend| backend.identity());
-    if identity.is_none_or(|writer| published != PublishedWriter { epoch, writer }) {
+    if !awaits_setup(observed) && !is_published_writer(&published, writer, epoch) {
         // Wait until the `publisher` task has pointed the cluster endpoint at the new writer. That update
         // triggers the next reconciliation.
         return vec![];
@@ -103,15 +121,14 @@ fn plan_endpoint_slices(
     if !observed.reaches_any_instance() {
         return vec![];
     }
-    let mut steps = vec![];
+    let (mut steps, is_open) = (vec![], !awaits_setup(observed));
     if desired.mode == ClusterMode::SingleMaster {
         let own = observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
-        steps.extend(plan_reader_slice(desired, observed, writer));
+        steps.extend(plan_reader_slice(desired, observed, writer).filter(|_| is_open));
         steps.extend(own.filter_map(|instance| plan_instance_slice(desired, observed, instance, writer)));
     }
-    steps.extend(
-        desired.endpoints.iter().filter_map(|custom| plan_custom_slice(desired, observed, custom, writer)),
-    );
+    let open = desired.endpoints.iter().filter(|_| is_open);
+    steps.extend(open.filter_map(|custom| plan_custom_slice(desired, observed, custom, writer)));
     steps
 }
 

@@ -212,11 +212,12 @@ fn desired_revision(desired: &ValidatedCluster, component: Component) -> String 
     pod_revision(desired, component, desired.image.as_deref().unwrap_or_default())
 }
 
-/// Returns whether a pod has the desired revision. A missing pod counts as up to date, because it will be
+/// Returns whether a pod has the desired revision and follows the last requested restart. A missing pod counts as up to date, because it will be
 /// created from the current template.
 fn is_up_to_date(pod: Option<&ObservedPod>, pinned: &BaseTemplates, target_revision: &str) -> bool {
     let matches = |pod: &ObservedPod| {
         pod.revision.as_deref().or(pinned.legacy_revision.as_deref()) == Some(target_revision)
+            && (pinned.requested_restart.is_none() || pinned.requested_restart == pod.restarted_at)
     };
     pod.is_none_or(matches)
 }

@@ -3,11 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use crds::cluster::ENGINE_VERSION_PARAMETER;
+use crds::conditions::EventReason;
+use crds::names::Component;
 use crds::validate::ValidatedCluster;
+use kube::runtime::events::EventType;
 use node_api::{InstanceSettings, InstanceState, SettingsUpdate};
 
 use super::ReconcileStep;
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
+use crate::controller::status::ClusterEvent;
 
 /// Returns the settings that the instance with this ordinal should have.
 fn desired_settings(desired: &ValidatedCluster, ordinal: u16) -> InstanceSettings {
@@ -39,6 +44,35 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
         Some(ReconcileStep::SendSettings { instance: address, settings })
     };
     observed.instances.iter().filter_map(outdated).collect()
+}
+
+/// Returns whether an instance reports that it has applied the spec's settings, as far as it can without a restart.
+/// Older releases report no settings, and the rollout replaces their pods instead.
+pub(crate) fn has_confirmed_settings(desired: &ValidatedCluster, instance: &ObservedInstance) -> bool {
+    instance.live_status().is_some_and(|status| {
+        status.settings.as_ref().is_none_or(|current| {
+            current.told == desired_settings(desired, instance.ordinal) && !current.binary_log_pending
+        })
+    })
+}
+
+/// Plans a warning if a new spec takes the engine version from 8.4 back to 8.0.
+pub(super) fn downgrade_warning(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<ReconcileStep> {
+    let is_8_4 = |parameters: &BTreeMap<String, String>| {
+        parameters.get(ENGINE_VERSION_PARAMETER).is_some_and(|version| version == "8.4")
+    };
+    let template = observed.cache.templates.get(&Component::Instance)?;
+    let is_new_spec = observed.status.observed_generation != observed.generation;
+    (is_new_spec && is_8_4(&template.parameters) && !is_8_4(&desired.parameters)).then(|| {
+        ReconcileStep::EmitEvent(ClusterEvent {
+            kind: EventType::Warning,
+            reason: EventReason::EngineDowngrade,
+            message: "engineVersion goes from 8.4 back to 8.0. Borealis keeps the data, but Aurora does not allow this downgrade".to_owned(),
+        })
+    })
 }
 
 /// Returns whether an instance has the desired settings, or can apply them without a restart.
@@ -139,6 +173,20 @@ mod tests {
         assert_eq!(sent("uid:5", InstanceState::Available), None);
         assert_eq!(sent("uid:4", InstanceState::Stopping), None);
         assert_eq!(sent("an earlier release", InstanceState::Available), None);
+    }
+
+    #[test]
+    fn downgrade_of_the_engine_gives_one_warning() {
+        let (mut newer, mut observed) = (default_spec(), observed_cluster("Wrr"));
+        newer.parameters.insert(ENGINE_VERSION_PARAMETER.to_owned(), "8.4".to_owned());
+        observed.cache.templates.entry(Component::Instance).or_default();
+        assert_eq!(downgrade_warning(&newer, &observed), None);
+        observed.cache.templates.entry(Component::Instance).or_default().parameters =
+            newer.parameters.clone();
+        assert_eq!(downgrade_warning(&newer, &observed), None);
+        assert!(downgrade_warning(&default_spec(), &observed).is_some());
+        observed.status.observed_generation = observed.generation;
+        assert_eq!(downgrade_warning(&default_spec(), &observed), None);
     }
 
     #[test]

@@ -126,7 +126,13 @@ pub(crate) fn set_epoch(observed: &mut ObservedCluster, ordinal: usize, to: u64)
     }
 }
 
-fn set_published_writer(observed: &mut ObservedCluster, writer: &str, epoch: u64) {
+pub(crate) fn set_awaits_setup(observed: &mut ObservedCluster, awaits_setup: bool) {
+    let annotations = awaits_setup.then(|| (build::ANNOTATION_AWAITS_SETUP.to_owned(), "true".to_owned()));
+    let set = ObservedChild { annotations: annotations.into_iter().collect(), ..ObservedChild::default() };
+    observed.children.insert(ChildRef { kind: ChildKind::StatefulSet, name: "shop".to_owned() }, set);
+}
+
+pub(crate) fn set_published_writer(observed: &mut ObservedCluster, writer: &str, epoch: u64) {
     let child = ChildRef { kind: ChildKind::EndpointSlice, name: "shop-cluster".to_owned() };
     let slice = ObservedChild {
         version: ObjectVersion::default(),
@@ -171,6 +177,8 @@ fn summary(steps: &[ReconcileStep]) -> Vec<String> {
         ReconcileStep::RefreshPod { pod } => format!("refresh {pod}"),
         ReconcileStep::ExpandClaim { claim, .. } => format!("grow {claim}"),
         ReconcileStep::AnnotateClaim { claim, .. } => format!("annotate {claim}"),
+        ReconcileStep::SetClaimOwner { claim, is_owned } => format!("own {claim} {is_owned}"),
+        ReconcileStep::UpdateSecretKeys { secret, .. } => format!("update {}", secret.name),
         ReconcileStep::DeleteOrphaning(child) => format!("release {}", child.name),
         ReconcileStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
         ReconcileStep::PrepareRestorePoint { target_time, .. } => format!("prepare {target_time}"),
@@ -410,4 +418,69 @@ fn requested_failover_ends_on_newer_epoch_or_deadline() {
     observed.status.requested_failover = Some(request(&observed, 5));
     set_epoch(&mut observed, 0, 2);
     assert!(plan(&desired, &observed, vec![]).requested_failover.is_none());
+}
+
+#[test]
+fn endpoints_for_applications_have_no_backends_before_the_first_setup() {
+    let mut desired = default_spec();
+    desired.endpoints = shop(|spec| _ = spec.endpoints.insert("all".into(), Default::default())).endpoints;
+    let mut observed = observed_cluster("Wr-");
+    set_awaits_setup(&mut observed, true);
+    let expected = [
+        "apply shop-0 shop-0",
+        "apply shop-1 shop-1",
+        "apply shop-2 ",
+        "label shop-0 writer",
+        "label shop-1 reader",
+    ];
+    assert_eq!(summary(&plan(&desired, &observed, vec![]).steps), expected);
+
+    desired.mode = ClusterMode::MultiMaster;
+    assert_eq!(
+        summary(&plan(&desired, &observed, vec![]).steps),
+        ["label shop-0 writer", "label shop-1 writer"]
+    );
+    for awaits_setup in [true, false] {
+        let pinned = ObservedBuildInputs { awaits_setup, ..ObservedBuildInputs::default() };
+        let objects = build::desired_objects(&desired, &owner(), &settings(), &pinned);
+        let body = |name: &str| &objects.iter().find(|object| object.child.name == name).unwrap().body;
+        let marked = [&body("shop")["metadata"]["annotations"], &body("shop-0")["spec"]["selector"]];
+        assert_eq!(marked.map(|keys| keys.get(build::ANNOTATION_AWAITS_SETUP).is_some()), [awaits_setup; 2]);
+    }
+}
+
+#[test]
+fn rollout_restart_replaces_the_replicas_first_unless_an_earlier_release_ignored_it() {
+    let mut observed = observed_cluster("Wrr");
+    observed.workloads.instances.observe_restart(Some("monday"));
+    assert_eq!(plan(&default_spec(), &observed, vec![]).rollout, None);
+    observed.workloads.instances.observe_restart(Some("friday"));
+    for (ordinal, expected) in
+        [(2, "replacing pod shop-2"), (1, "replacing pod shop-1"), (0, "failing over to shop-1")]
+    {
+        assert_eq!(plan(&default_spec(), &observed, vec![]).rollout.unwrap().message, expected);
+        observed.instances[ordinal].pod.as_mut().unwrap().restarted_at = Some("friday".to_owned());
+    }
+    assert_eq!(plan(&default_spec(), &observed, vec![]).rollout, None);
+    observed.workloads.instances.observe_restart(None);
+    assert_eq!(plan(&default_spec(), &observed, vec![]).rollout, None, "the StatefulSet was recreated");
+}
+
+#[test]
+fn claims_belong_to_the_cluster_only_while_the_spec_deletes_them() {
+    use crate::controller::volume_claims::{ObservedVolumeClaim, awaits_deletion, owner_steps};
+    let claim = |name: &str, owner: Option<&str>| ObservedVolumeClaim {
+        name: name.to_owned(),
+        owner: owner.map(str::to_owned),
+        ..ObservedVolumeClaim::default()
+    };
+    let foreign = ObservedVolumeClaim { labels: [("app".into(), "files".into())].into(), ..claim("c", None) };
+    let mut observed = observed_cluster("Wrr");
+    observed.claims = Some(vec![claim("a", None), claim("b", Some("u-1")), foreign]);
+    assert_eq!(summary(&owner_steps(&shop(|spec| spec.delete_volumes = true), &observed)), ["own a true"]);
+    assert_eq!(summary(&owner_steps(&default_spec(), &observed)), ["own b false"]);
+    observed.workloads = ExistingWorkloads::default();
+    assert!(!awaits_deletion(&observed));
+    observed.claims = Some(vec![claim("a", Some("deleted"))]);
+    assert!(awaits_deletion(&observed));
 }

@@ -66,7 +66,11 @@ mod tests {
             let reported = transition_events(&observed.status, &status)
                 .into_iter()
                 .any(|event| event.message.contains("needs Kubernetes 1.30"));
-            let last = status.conditions.last().expect("there are some");
+            let last = status
+                .conditions
+                .iter()
+                .rfind(|one| one.condition_type != "SpecApplied")
+                .expect("there are some");
             let output = format!("{}={}", last.condition_type, last.status);
             observed.status = status;
             (output, reported)

@@ -1,9 +1,12 @@
-//! Keeps `Ready` false until the setup that the spec asks for has finished, although all pods are ready.
+//! Keeps `Ready` false until the setup has finished and the cluster runs its spec, although all pods are ready.
 
 use crds::conditions::{ConditionReason, ConditionType, Phase};
 use crds::status::{AuroraClusterStatus, Condition};
+use crds::validate::ValidatedCluster;
 
-use super::{ConditionDraft, find_condition, format_seconds, was_ready};
+use super::pending_changes::{are_endpoints_pending, first_pending_change, is_spec_applied};
+use super::{ConditionDraft, find_condition, format_seconds, setup, was_ready};
+use crate::controller::apply::ReconcileOutcome;
 use crate::controller::observe::ObservedCluster;
 
 /// The conditions that must be true, if they are present, before `Ready` is true.
@@ -15,29 +18,46 @@ const READY_GATES: &[ConditionType] = &[
     ConditionType::UsersApplied,
 ];
 
-/// Gives `Ready` and `Progressing` the reason and message of the first gate that is not true. A cluster that
-/// has not been available yet stays in the phase `Creating`.
+/// Holds back `Ready` for the first gate that is not true, or else for the first pending change. A cluster that has
+/// not been available yet stays in the phase `Creating` until its endpoints serve.
 pub(super) fn apply_gates(
     mut status: AuroraClusterStatus,
+    desired: &ValidatedCluster,
     observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
 ) -> AuroraClusterStatus {
     let mut gates = READY_GATES.iter().map(|kind| find_condition(&status, *kind));
     let gate = gates.find(|gate| !gate.status.is_empty() && gate.status != "True");
     let is_healthy = find_condition(&status, ConditionType::Ready).status == "True";
-    // The phase alone does not tell, because it is `Creating` again after a backtrack or hibernation.
-    let is_initialized = find_condition(&observed.status, ConditionType::Initialized).status == "True"
-        || was_ready(&observed.status)
-        || (is_healthy && gate.is_none());
+    let is_initialized = setup::is_initialized(&observed.status) || gate.is_none();
+    let milestone = |kind, reason, message: &str| {
+        let draft = ConditionDraft { kind, state: true, reason, message: message.to_owned() };
+        draft.into_condition(&observed.status, observed.generation, observed.now)
+    };
     if is_initialized && status.setup.is_some() {
-        let draft = ConditionDraft {
-            kind: ConditionType::Initialized,
-            state: true,
-            reason: ConditionReason::SetupComplete,
-            message: "the first setup has completed".to_owned(),
-        };
-        status.conditions.push(draft.into_condition(&observed.status, observed.generation, observed.now));
+        let message = "the first setup has completed";
+        status.conditions.push(milestone(
+            ConditionType::Initialized,
+            ConditionReason::SetupComplete,
+            message,
+        ));
     }
-    let Some(gate) = gate.filter(|_| is_healthy) else { return status };
+    let gate = gate.or_else(|| first_pending_change(desired, observed, outcome, &status));
+    if is_spec_applied(observed) || (is_healthy && gate.is_none()) {
+        let message = "the cluster has been ready with this spec";
+        status.conditions.push(milestone(ConditionType::SpecApplied, ConditionReason::AsSpecified, message));
+    }
+    if let Some(gate) = gate.filter(|_| is_healthy) {
+        hold_ready(&mut status, &gate, observed);
+        if !is_initialized || (!was_ready(&observed.status) && are_endpoints_pending(observed, outcome)) {
+            status.phase = Phase::Creating.to_string();
+        }
+    }
+    status
+}
+
+/// Gives `Ready` and `Progressing` the reason and message of `gate`.
+fn hold_ready(status: &mut AuroraClusterStatus, gate: &Condition, observed: &ObservedCluster) {
     for (kind, state) in [(ConditionType::Ready, "False"), (ConditionType::Progressing, "True")] {
         let before = find_condition(&observed.status, kind);
         let since = (before.status == state).then_some(before.last_transition_time);
@@ -52,16 +72,11 @@ pub(super) fn apply_gates(
             };
         }
     }
-    if !is_initialized {
-        status.phase = Phase::Creating.to_string();
-    }
-    status
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::plan::tests::{IMAGE, default_spec, observed_cluster};
     use crate::controller::status::next_status;
 
@@ -77,7 +92,7 @@ mod tests {
                 reason: "Loading".to_owned(),
                 ..Condition::default()
             });
-            let status = apply_gates(status, observed);
+            let status = apply_gates(status, &default_spec(), observed, &ReconcileOutcome::default());
             let ready = find_condition(&status, ConditionType::Ready);
             format!("{} {} {}", status.phase, ready.status, ready.reason)
         };

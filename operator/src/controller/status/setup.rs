@@ -7,11 +7,18 @@ use crds::conditions::ConditionReason::{
 };
 use crds::conditions::ConditionType;
 use crds::setup::{SetupSpec, SetupStatus};
+use crds::status::AuroraClusterStatus;
 use crds::validate::ValidatedCluster;
 
-use super::{ConditionDraft, find_condition};
+use super::{ConditionDraft, find_condition, was_ready};
 use crate::controller::observe::ObservedCluster;
 use crate::setup::{StepState, revision};
+
+/// Returns whether the first setup has completed. The phase alone does not tell, because it is `Creating` again after
+/// a backtrack or hibernation.
+pub(crate) fn is_initialized(status: &AuroraClusterStatus) -> bool {
+    find_condition(status, ConditionType::Initialized).status == "True" || was_ready(status)
+}
 
 /// Returns whether the spec has users, or removed users still have to be locked.
 pub(crate) fn manages_users(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
@@ -130,6 +137,16 @@ mod tests {
         assert_eq!(advance(&desired, &mut observed), "Available AsSpecified");
         observed.setup = users_applied(&desired);
         assert_eq!(advance(&with_user("other"), &mut observed), "Available SetupPending");
+    }
+
+    #[test]
+    fn first_setup_completes_without_waiting_for_every_pod() {
+        let (desired, mut observed) = (with_user("app"), observed_cluster("Wr-"));
+        advance(&desired, &mut observed);
+        assert!(!is_initialized(&observed.status));
+        observed.setup = users_applied(&desired);
+        assert_eq!(advance(&desired, &mut observed), "Creating InstancesStarting");
+        assert!(is_initialized(&observed.status));
     }
 
     #[test]

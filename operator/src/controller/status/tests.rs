@@ -22,7 +22,7 @@ fn healthy_cluster_is_available() {
     let status = status("Wrr", AuroraClusterStatus::default());
     assert_eq!(
         phase_and_conditions(&status),
-        "Available Ready=True WriterAvailable=True StorageQuorum=True Progressing=False Degraded=False Updating=False Resizing=False"
+        "Available Ready=True WriterAvailable=True StorageQuorum=True Progressing=False Degraded=False Updating=False Resizing=False SpecApplied=True"
     );
     assert_eq!((status.ready.as_str(), status.storage.ready.as_str()), ("3/3", "6/6"));
     assert_eq!((status.writer.as_deref(), status.epoch), (Some("shop-0"), Some(1)));
