@@ -45,7 +45,8 @@ oltp_log=$work/sysbench.log
 busy_before=$({ head -n 1 /proc/stat && sleep 2 && head -n 1 /proc/stat; } | awk '
   { idle = $5 + $6 - idle; all = $2 + $3 + $4 + $5 + $6 + $7 + $8 + $9 - all }
   END { printf "%.0f", 100 * (1 - idle / all) }')
-release=${CARGO_TARGET_DIR:-target}/release
+# PROFILE=debug measures the development build that `make playground` runs.
+release=${CARGO_TARGET_DIR:-target}/${PROFILE:-release}
 node=$release/borealis-node
 
 say() { printf '%s %s\n' "$(date +%H:%M:%S)" "$*" >&2; }
@@ -63,7 +64,9 @@ example() {
 # One build for all benchmarks: cargo builds dependencies again for every other choice of targets.
 build() {
   say "building"
-  cargo build --release -q -p node --bin borealis-node --example failover
+  local options=(--release)
+  [ "${PROFILE:-release}" = release ] || options=(-p workspace-features)
+  cargo build -q "${options[@]}" -p node --bin borealis-node --example failover
 }
 
 finish() {
@@ -243,6 +246,7 @@ machine() {
   memory=$(awk '/^MemTotal/ { printf "%.0f GiB", $2 / 1048576 }' /proc/meminfo)
   version=$(git rev-parse --short HEAD 2>/dev/null || echo "no git")
   if [ -n "$(git status --porcelain --untracked-files=no -- ':!bench/*.md' ':!bench/*.svg' 2>/dev/null)" ]; then version+=" with changes"; fi
+  [ "${PROFILE:-release}" = release ] || version+=", development build"
   echo "Machine: $(nproc) cores${cpu:+ ($cpu)}, $memory, Linux $(uname -r), $(findmnt -no FSTYPE -T "$work" || echo unknown file system)."
   echo "Borealis $("$node" --version | awk '{ print $2 }') ($version)$(
     command -v mariadbd >/dev/null && mariadbd --version | sed -n 's/.*Ver \([0-9.]*\).*/, MariaDB \1/p'

@@ -22,6 +22,9 @@ FAULTS = {
     "pause": ("SIGSTOP in the container", 3000, 4000),
     "cut": ("the writer's Kubernetes node is disconnected", 3000, 4000),
     "node": ("the writer's Kubernetes node loses power", 3000, 4000),
+    "multi-delete": ("`kubectl delete pod` of one of three writers", 1000, 2000),
+    "multi-kill": ("SIGKILL of one of three writers", 1000, 2000),
+    "multi-pause": ("SIGSTOP of one of three writers", 3000, 4000),
 }
 
 
@@ -31,7 +34,7 @@ def percentile(times: Sequence[int], part: float) -> int:
 
 def picture(times: Mapping[str, Sequence[tuple[int, bool]]]) -> str:
     """Every failover as a dot, on a scale of powers of ten."""
-    width, left, row, top = 760, 70, 44, 20
+    width, left, row, top = 760, 100, 44, 20
     low, high = 10, 20000
 
     def x(ms: int) -> float:
@@ -63,7 +66,7 @@ def machine() -> str:
     model = next((line.split(": ")[1].strip() for line in lines if line.startswith("model name")), "")
     command = ["git", "rev-parse", "--short", "HEAD"]
     version = subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
-    return f"{os.cpu_count()} cores ({model}) shared by all processes, Linux {os.uname().release}. Commit {version}"
+    return f"{os.cpu_count()} cores ({model}) shared by all processes, Linux {os.uname().release}. Commit {version}, development build"
 
 
 def page(table: Sequence[str], minutes: int) -> str:
@@ -75,6 +78,9 @@ one writer, two read replicas, six storage nodes and two operator pods.
 A client outside Kubernetes writes a row every few milliseconds through the cluster endpoint. The client reconnects if the \
 server does not respond within one second. Each measurement is the longest time without an acknowledged write between the \
 fault and the full recovery of the cluster.
+
+The faults named `multi-*` use a multi-master cluster with a client on each of its three writers. Each measurement is the \
+longest gap between two acknowledged writes on the two other writers, on which no write may fail.
 
 Host: {machine()}. 15-minute load average: {os.getloadavg()[2]:.1f}.
 

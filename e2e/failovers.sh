@@ -2,9 +2,10 @@
 # Measured failovers, sourced by run.sh: FAILOVERS of each fault, on e2e/cluster, whose machines can be lost. A client
 # outside writes a row every few milliseconds through the cluster endpoint; what counts is the longest time without an
 # acknowledged write between the fault and the cluster's being whole again. In a third of the lost machines the
-# operator's leader is on the one that is lost.
+# operator's leader is on the one that is lost. The faults named multi-* affect one of three multi-master writers, and
+# what counts is the longest gap between two acknowledged writes on the other two. They use functions of timed_faults.sh.
 
-FAULTS=(delete force kill pause cut node)
+FAULTS=(delete force kill pause cut node multi-delete multi-kill multi-pause)
 
 node_of() { k get pod "$1" -o jsonpath='{.spec.nodeName}'; }
 leader_node() {
@@ -155,6 +156,31 @@ some_failovers() {
   [ "$failed" = 0 ] && [ "$lost" = 0 ]
 }
 
+# writer_losses FAULT COUNT: fails if a row is lost or a write fails on one of the other writers.
+writer_losses() {
+  local number instance uid gap lost=0 client_inputs=() client_pids=()
+  is_back() { ready orders && { [ "$1" = multi-pause ] || [ "$(k get pod orders-0 -o jsonpath='{.metadata.uid}')" != "$uid" ]; }; }
+  is_missing() { ! ready orders; }
+  for ((number = 0; number < $2; number++)); do
+    uid=$(k get pod orders-0 -o jsonpath='{.metadata.uid}') gap=0
+    for instance in orders-{0,1,2}; do start_client orders "$instance" || return 1; done
+    break_writer "${1#multi-}" orders-0 && wait_until 60 "orders-0 is missing" is_missing \
+      && mend_writer "${1#multi-}" orders-0 && wait_until 120 "orders-0 is back" is_back "$1" \
+      && wait_until 60 "orders-0 responds" from_outside orders orders-0 ping || return 1
+    stop_clients || {
+      tail -n 3 "$work"/orders-?.out
+      return 1
+    }
+    for instance in orders-{0,1,2}; do lost=$((lost + $(client_figure "$instance" lost))); done
+    for instance in orders-{1,2}; do
+      ! grep -E '^(refused|broken) ' "$work/$instance.out" || return 1
+      gap=$(printf '%s\n' "$gap" "$(client_figure "$instance" longest_gap_ms)" | sort -n | tail -n 1)
+    done
+    echo "$1 $gap -" | tee -a "$work/failovers"
+  done
+  echo "$1 $lost" >>"$work/lost"
+}
+
 failovers() {
   [ "$own" = 1 ] || [ "$outside" = service ] || {
     say "left out: machines can be lost in e2e/cluster only"
@@ -168,10 +194,17 @@ failovers() {
   local follower
   follow_shop
   for fault in ${FAILOVER_FAULTS:-${FAULTS[@]}}; do
-    expect "shop: failovers by $fault" some_failovers "$fault" "${FAILOVERS:-1}"
+    [[ $fault == multi-* ]] || expect "shop: failovers by $fault" some_failovers "$fault" "${FAILOVERS:-1}"
   done
   kill "$follower"
-  expect "shop: the failovers were quick enough" python3 "$here/failovers.py" "$work/failovers" "$work/lost" \
-    $((SECONDS - began)) ${FAILOVER_DOCS:+"$FAILOVER_DOCS"}
   expect "shop: deletion leaves only the volumes" delete_cluster shop
+  free_volumes
+  expect "orders is Ready" apply_example multi-master orders || return
+  expect "orders: a table is made" from_pod orders setup orders-0:3306
+  for fault in ${FAILOVER_FAULTS:-${FAULTS[@]}}; do
+    [[ $fault != multi-* ]] || expect "orders: the other writers continue after $fault" writer_losses "$fault" "${FAILOVERS:-1}"
+  done
+  expect "the failovers were quick enough" python3 "$here/failovers.py" "$work/failovers" "$work/lost" \
+    $((SECONDS - began)) ${FAILOVER_DOCS:+"$FAILOVER_DOCS"}
+  expect "orders: deletion leaves only the volumes" delete_cluster orders
 }

@@ -404,6 +404,17 @@ failover() {
   }
   echo "no write for $(value break_ms) ms; next one $(($(value break_ended_unix_ms) - began)) ms after the command; $(value acknowledged) acknowledged, $(value lost) lost"
 }
+# switchover CLUSTER ENDPOINT COMMAND...: like failover, and no new connection may reach the former writer. The client
+# reconnects after every error, so only the connection that was already open may get error 1290.
+switchover() {
+  local summary
+  summary=$(failover "$@") && [ "$(k logs writer | grep -c '^refused [0-9]* 1290 ')" -le 1 ] || {
+    echo "$summary"
+    k logs writer
+    return 1
+  }
+  echo "$summary"
+}
 # survivor CLUSTER ENDPOINT COMMAND...: no write through the endpoint may fail meanwhile.
 survivor() {
   local output began
@@ -559,7 +570,7 @@ multi_master() {
     survivor orders orders-0 k delete pod orders-1 --wait=false
   expect "orders: an instance is force-deleted and a survivor writes on" \
     survivor orders orders-0 k delete pod orders-2 --grace-period=0 --force
-  expect "orders is Ready again" becomes_ready orders
+  expect "orders: an instance is kept down and a survivor writes on" fault_holds 4 true keep-down orders-0
   expect "orders: kubectl aurora watch continues on another writer after a crash" watched_crash orders orders-2 orders-0
   [ "$outside" != service ] || expect "orders: watch connects directly only to a verified server" watch_verifies_server orders
   expect "orders: deletion leaves only the volumes" delete_cluster orders
@@ -588,7 +599,7 @@ single_master() {
   expect "shop: there is a new writer, the old one is a reader" new_writer shop "$writer" "Resigned|Disconnected|Silent"
   writer=$(field shop .status.writer)
   expect "shop: a failover asked for by annotation" \
-    failover shop shop-cluster k annotate auroracluster shop borealis.dev/failover-to=
+    switchover shop shop-cluster k annotate auroracluster shop borealis.dev/failover-to=
   expect "shop: there is a new writer, the old one is a reader" new_writer shop "$writer" Resigned
   told() { grep -q "^$1 " <<<"$(events)"; }
   for began in WriterPromoted EndpointSwitched FailoverRequested BecameReady; do
@@ -638,6 +649,8 @@ faults() {
 . "$here/failovers.sh"
 # shellcheck source=e2e/tools.sh
 . "$here/tools.sh"
+# shellcheck source=e2e/timed_faults.sh
+. "$here/timed_faults.sh"
 # shellcheck source=e2e/watch.sh
 . "$here/watch.sh"
 # shellcheck source=e2e/life.sh

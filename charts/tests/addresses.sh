@@ -14,6 +14,8 @@ check "all pods use the given pull policy" occurs 3 "imagePullPolicy: Always" \
 former_values=$charts/released/borealis-operator-2027-01-02.yaml
 check "the former default image is never pulled" occurs 3 "imagePullPolicy: Never" \
   render_for_cluster "$operator" --values "$former_values"
+check "a tag alone selects the former default, which is never pulled" occurs 3 "imagePullPolicy: Never" \
+  render_for_cluster "$operator" --set image.tag=dev
 check "the former default image keeps the clusters' pull policy" holds "BOREALIS_IMAGE_PULL_POLICY, value: IfNotPresent" \
   render_for_cluster "$operator" --values "$former_values"
 check "the alerts have no links" refused holds runbook_url rendered_rules
