@@ -5,8 +5,8 @@ use serde_json::json;
 use crate::fake_kubectl::FakeKubectl;
 
 fn output_of(kubectl: &FakeKubectl, arguments: &str) -> String {
-    let output = kubectl.plugin(arguments).output().unwrap();
-    let printed = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+    let output = kubectl.plugin(arguments).output().expect("the plugin starts");
+    let printed = String::from_utf8([output.stderr, output.stdout].concat()).expect("it prints text");
     assert!(output.status.success(), "{printed}");
     printed
 }
