@@ -185,7 +185,7 @@ install_operator() {
 
 # The following functions act on the AuroraCluster $name in $namespace.
 in_namespace() { kube --namespace "$namespace" "$@"; }
-field() { in_namespace get auroracluster "$name" -o jsonpath="{$1}" | sed 's/^null$//'; }
+field() { in_namespace get auroracluster "$name" --ignore-not-found -o jsonpath="{$1}" | sed 's/^null$//'; }
 
 wait_until_ready() {
   local deadline=$((SECONDS + 300)) ready='.status.conditions[?(@.type=="Ready")]' generation observed status
@@ -202,35 +202,57 @@ wait_until_ready() {
 # Prints "NODE_PORT HOST_PORT" for each port that the kind cluster forwards from the host.
 port_mappings() { sed -n 's/.*containerPort: \([0-9]*\), hostPort: \([0-9]*\).*/\1 \2/p' "$config"; }
 host_port() { port_mappings | awk -v port="$1" '$1 == port { print $2 }'; }
-free_node_port() {
-  local used
-  used=$(kube get services --all-namespaces -o jsonpath='{.items[*].spec.ports[*].nodePort}')
-  port_mappings | awk -v used=" $used " '!found && !index(used, " " $1 " ") { print $1; found = 1 }'
-}
 
-# Prints "SERVICE NODE_PORT" for each endpoint, starting with the cluster and reader endpoints.
+# Prints the Service of each endpoint, starting with the cluster and reader endpoints.
 list_endpoints() {
-  in_namespace get services --selector "app.kubernetes.io/name=borealis,app.kubernetes.io/instance=$name" \
-    -o jsonpath='{range .items[*]}{.metadata.name} {.spec.ports[0].nodePort}{"\n"}{end}' \
-    | awk -v first="$name-cluster" 'NF == 2 { print (index($1, first) != 1), $0 }' | LC_ALL=C sort | cut -d ' ' -f 2-
+  [ "$(field .spec.mode)" = MultiMaster ] || printf '%s\n' "$name-cluster" "$name-cluster-ro"
+  seq -f "$name-%g" 0 $(($(field .spec.instances) - 1))
+  # shellcheck disable=SC2016 # The variables belong to the template.
+  in_namespace get auroracluster "$name" \
+    -o go-template='{{range $endpoint, $_ := .spec.endpoints}}{{$.metadata.name}}-custom-{{$endpoint}}{{"\n"}}{{end}}'
+}
+node_port() { in_namespace get service "$1" --ignore-not-found -o jsonpath='{.spec.ports[0].nodePort}'; }
+
+# Gives each endpoint a node port that the host can reach, unless the spec already has one for it.
+assign_node_ports() {
+  local service port used fixed type ports=''
+  used=$(kube get services,auroraclusters --all-namespaces \
+    -o jsonpath='{.items[*].spec.ports[*].nodePort} {.items[*].spec.service.nodePorts.*}')
+  fixed=$(field .spec.service.nodePorts)
+  for service in $(list_endpoints); do
+    [[ $fixed != *\""$service"\"* ]] || continue
+    port=$(node_port "$service")
+    [ -n "$(host_port "$port")" ] \
+      || port=$(port_mappings | awk -v used=" $used " '!found && !index(used, " " $1 " ") { print $1; found = 1 }')
+    [ -z "$port" ] || ports+=", \"$service\": $port" used+=" $port"
+  done
+  type=$(field .spec.service.type)
+  [ "$type" = LoadBalancer ] || type=NodePort
+  in_namespace patch auroracluster "$name" --type merge \
+    --patch "{\"spec\": {\"service\": {\"type\": \"$type\", \"nodePorts\": {${ports#,}}}}}" >/dev/null
 }
 
-# Moves each endpoint to a node port that the host can reach. The operator does not manage that field of a Service.
-publish_endpoints() {
+# A manifest that sets the type ClusterIP would be rejected together with the node ports of an earlier run.
+forget_node_ports() { # MANIFEST
+  local clusters
+  clusters=$(kube create --dry-run=client --filename "$1" \
+    -o jsonpath='{.kind}/{.spec.service.type} {.metadata.name} {.metadata.namespace}{"\n"}')
+  while read -r name namespace; do
+    [ -z "$(field .spec.service.nodePorts)" ] \
+      || in_namespace patch auroracluster "$name" --type merge --patch '{"spec": {"service": {"nodePorts": null}}}' >/dev/null
+  done < <(sed -n 's|^AuroraCluster/ClusterIP ||p' <<<"$clusters")
+}
+
+print_endpoints() {
   local service port address
   printf '\n%-24s %s\n' ENDPOINT ADDRESS
   first_port=''
-  while read -r service port; do
-    if [ -z "$(host_port "$port")" ]; then
-      port=$(free_node_port)
-      [ -z "$port" ] || in_namespace patch service "$service" --type json \
-        --patch "[{\"op\": \"replace\", \"path\": \"/spec/ports/0/nodePort\", \"value\": $port}]" >/dev/null
-    fi
-    port=$(host_port "$port")
+  for service in $(list_endpoints); do
+    port=$(host_port "$(node_port "$service")")
     first_port=${first_port:-$port}
     address=${port:+127.0.0.1:$port}
     printf '%-24s %s\n' "$service" "${address:-no free port: use kubectl aurora port-forward}"
-  done < <(list_endpoints)
+  done
 }
 
 print_instructions() {
@@ -264,10 +286,9 @@ start_database_cluster() {
     echo "$name is hibernated, so it has no endpoints."
     return
   fi
-  [[ $(field .spec.service.type) =~ NodePort|LoadBalancer ]] \
-    || in_namespace patch auroracluster "$name" --type merge --patch '{"spec": {"service": {"type": "NodePort"}}}' >/dev/null
+  assign_node_ports
   wait_until_ready
-  publish_endpoints
+  print_endpoints
   print_instructions
 }
 
@@ -282,6 +303,7 @@ up() { # MANIFEST
   install_plugin
   install_operator
   step "Applying $1"
+  forget_node_ports "$1"
   kube apply --filename "$1"
   applied=$(kube get --filename "$1" --no-headers -o custom-columns=:.kind,:.metadata.namespace,:.metadata.name)
   while read -r kind namespace name <&3; do
