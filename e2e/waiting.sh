@@ -136,7 +136,8 @@ restarts_with_one_failover() {
     && [ "$(field shop .status.lastFailover.reason)" = Resigned ] && answers shop 'SELECT SUM(n) FROM app.t' 3 cluster 0 1
 }
 wait_fails_for_a_refused_parameter() {
-  ! deploy_shop --set parameters.nonsense=1 --timeout 8s && setup_reports shop Ready '^ParametersRefused' && deploy_shop \
+  ! deploy_shop --set parameters.wait_timeout=soon --timeout 8s && setup_reports shop Ready '^ParametersRefused' \
+    && deploy_shop --set parameters.wait_timeout=100 \
     && [ "$(k get pods -l app.kubernetes.io/name=borealis-wait -o name | wc -l)" = 1 ]
 }
 downgrade_gives_a_warning() {
@@ -145,7 +146,8 @@ downgrade_gives_a_warning() {
 }
 keeps_volumes_after_all() {
   [ "$(k get pvc data-shop-storage-0 -o jsonpath='{.metadata.ownerReferences[*].name}')" = shop ] \
-    && deploy_shop --set hibernated=true,deleteVolumes=false && delete_cluster shop && [ "$(volume_count shop)" = 3 ]
+    && deploy_shop --set hibernated=true,deleteVolumes=false && "$helm3" uninstall shop -n "$namespace" \
+    && delete_cluster shop && [ "$(volume_count shop)" = 3 ]
 }
 starts_empty_after_deletion() {
   k delete auroracluster orders >/dev/null && deploy kubectl orders --set mode=MultiMaster,instances=1 \
@@ -184,6 +186,6 @@ options() {
   expect "shop: --wait fails for a refused parameter, and succeeds after the correction" wait_fails_for_a_refused_parameter
   expect "shop: going from 8.4 to 8.0 gives a warning" downgrade_gives_a_warning
   expect "shop: the volumes stay once deleteVolumes is off again" keeps_volumes_after_all
-  "$helm3" uninstall shop -n "$namespace" >/dev/null
+  "$helm3" uninstall shop -n "$namespace" --ignore-not-found >/dev/null
   k delete configmap scripts >/dev/null
 }

@@ -211,9 +211,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     require(valid_name.is_some(), "metadata.name", rules::NAME);
     require(valid_name.is_none_or(|name| !name.ends_with("-storage")), "metadata.name", rules::NAME_SUFFIX);
     require((1..=rules::INSTANCES_MAX).contains(instances), "spec.instances", rules::INSTANCES);
-    require(matches!(nodes, 3 | 6), "spec.storage.nodes", rules::STORAGE_NODES);
-    require(is_size(size), "spec.storage.size", rules::STORAGE_SIZE);
-    require(archive_size.as_deref().is_none_or(is_size), "spec.storage.archiveSize", rules::ARCHIVE_SIZE);
+    validate_storage(&spec.storage, &mut require);
     require(is_database_name(database), "spec.database", rules::DATABASE);
     let is_secret_name = secret_name.as_deref().is_none_or(is_subdomain);
     require(is_secret_name, "spec.credentials.secretName", rules::SECRET_NAME);
@@ -233,10 +231,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
     pod_settings::validation::validate(spec, &mut require);
     node_ports::validate(service, valid_name, *mode, &mut require);
-    let single = matches!(mode, ClusterMode::SingleMaster);
-    let needs_single = parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
-    require(single || !needs_single, "spec.parameters", rules::REALISM_MODE);
-    require(single || promotion_tiers.is_empty(), "spec.promotionTiers", rules::TIER_MODE);
+    validate_mode(spec, &mut require);
     let tiers = validate_tiers(promotion_tiers, valid_name, &mut require);
     let instance_ordinal = |instance: &str| parse_ordinal(name, instance);
     let endpoints = valid_name
@@ -278,6 +273,21 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         storage_template: storage_template.clone(),
         tiers,
     })
+}
+
+fn validate_storage(storage: &StorageSpec, require: &mut impl FnMut(bool, &str, &str)) {
+    let StorageSpec { nodes, size, archive_size, .. } = storage;
+    require(matches!(nodes, 3 | 6), "spec.storage.nodes", rules::STORAGE_NODES);
+    require(is_size(size), "spec.storage.size", rules::STORAGE_SIZE);
+    require(archive_size.as_deref().is_none_or(is_size), "spec.storage.archiveSize", rules::ARCHIVE_SIZE);
+}
+
+/// Rejects the settings of single-master mode in a multi-master cluster.
+fn validate_mode(spec: &AuroraClusterSpec, require: &mut impl FnMut(bool, &str, &str)) {
+    let single = matches!(spec.mode, ClusterMode::SingleMaster);
+    let needs_single = spec.parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
+    require(single || !needs_single, "spec.parameters", rules::REALISM_MODE);
+    require(single || spec.promotion_tiers.is_empty(), "spec.promotionTiers", rules::TIER_MODE);
 }
 
 /// Validates the promotion tiers and returns them by ordinal. The keys are checked only if the cluster's name

@@ -3490,6 +3490,25 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              faults:
+                description: The active faults that `kubectl aurora break` has started for a duration.
+                items:
+                  description: A simulated fault of one node.
+                  properties:
+                    kind:
+                      default: ''
+                      description: 'Kind of fault: keep-down, freeze, isolate, isolate-inbound or isolate-outbound.'
+                      type: string
+                    node:
+                      default: ''
+                      description: Name of the instance or storage node.
+                      type: string
+                    until:
+                      default: ''
+                      description: Time at which the fault ends, in UTC.
+                      type: string
+                  type: object
+                type: array
               handledAnnotations:
                 additionalProperties:
                   items:

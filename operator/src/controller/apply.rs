@@ -123,6 +123,24 @@ impl ReconcileOutcome {
         self.requested_failover = None;
     }
 
+    fn record_sent_settings(
+        &mut self,
+        at: &ClusterRef,
+        instance: IpAddr,
+        sent: Result<(), NodeRequestError>,
+    ) {
+        self.awaiting_nodes = true;
+        if let Err(error) = sent {
+            warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to send settings to an instance");
+        }
+    }
+
+    fn record_eviction(&mut self, pod: &str, evicted: Result<bool, ApplyError>) {
+        if let (Some(false), Some(rollout)) = (self.defer_error(evicted), &mut self.rollout) {
+            rollout.message = format!("the PodDisruptionBudget does not currently allow evicting {pod}");
+        }
+    }
+
     /// Records the result of a snapshot request. `Ok(false)` means that it is still in progress.
     fn record_snapshot_result(&mut self, finished: Result<bool, NodeRequestError>) {
         match finished {
@@ -195,12 +213,7 @@ async fn apply_step(
             delete_if_owned(context, at, &child, DeleteParams::background()).await?;
             outcome.applied.remove(&child);
         }
-        ReconcileStep::RemoveAnnotation(annotation) => {
-            let removal = json!({ "metadata": { "annotations": { annotation: null } } });
-            if !patch_cluster(context, at, &mut outcome.version, removal).await? {
-                outcome.abort_on_unacknowledged_request(annotation);
-            }
-        }
+        ReconcileStep::RemoveAnnotation(name) => remove_annotation(context, at, name, outcome).await?,
         ReconcileStep::RecordHandled { annotation, values } => {
             let recorded =
                 record_handled_values(context, at, &mut outcome.version, annotation, &values).await;
@@ -225,10 +238,8 @@ async fn apply_step(
             outcome.record_snapshot_result(created.map(|()| true).map_err(NodeRequestError::VolumeSnapshot));
         }
         ReconcileStep::SendSettings { instance, settings } => {
-            outcome.awaiting_nodes = true;
-            if let Err(error) = send_settings(context, at, instance, &settings, desired).await {
-                warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to send settings to an instance");
-            }
+            let sent = send_settings(context, at, instance, &settings, desired).await;
+            outcome.record_sent_settings(at, instance, sent);
         }
         ReconcileStep::SendAddressHints(delivery) => {
             outcome.awaiting_nodes |=
@@ -244,10 +255,7 @@ async fn apply_step(
             outcome.stopped_early = outcome.defer_error(patched) == Some(false);
         }
         ReconcileStep::EvictPod { pod, uid } => {
-            let evicted = outcome.defer_error(evict_pod(context, at, &pod, uid).await);
-            if let (Some(false), Some(rollout)) = (evicted, &mut outcome.rollout) {
-                rollout.message = format!("the PodDisruptionBudget does not currently allow evicting {pod}");
-            }
+            outcome.record_eviction(&pod, evict_pod(context, at, &pod, uid).await);
         }
         ReconcileStep::StepDown { writer, epoch, others, to } => {
             let request = StepDownRequest { to, epoch: Some(epoch) };
@@ -484,6 +492,19 @@ async fn patch_cluster(
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
         Err(error) => Err(apply_error("patch AuroraCluster", &at.name)(error)),
     }
+}
+
+async fn remove_annotation(
+    context: &Context,
+    at: &ClusterRef,
+    annotation: &str,
+    outcome: &mut ReconcileOutcome,
+) -> Result<(), ApplyError> {
+    let removal = json!({ "metadata": { "annotations": { annotation: null } } });
+    if !patch_cluster(context, at, &mut outcome.version, removal).await? {
+        outcome.abort_on_unacknowledged_request(annotation);
+    }
+    Ok(())
 }
 
 /// Records an annotation's handled values in the status. Like [`patch_cluster`], it requires the resource to

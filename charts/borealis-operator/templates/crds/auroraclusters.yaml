@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "1f364d34dde632c3" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "6f12d40a9d3f4b0d" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "1f364d34dde632c3"
+    borealis.dev/fingerprint: "6f12d40a9d3f4b0d"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -3494,6 +3494,25 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              faults:
+                description: The active faults that `kubectl aurora break` has started for a duration.
+                items:
+                  description: A simulated fault of one node.
+                  properties:
+                    kind:
+                      default: ''
+                      description: 'Kind of fault: keep-down, freeze, isolate, isolate-inbound or isolate-outbound.'
+                      type: string
+                    node:
+                      default: ''
+                      description: Name of the instance or storage node.
+                      type: string
+                    until:
+                      default: ''
+                      description: Time at which the fault ends, in UTC.
+                      type: string
+                  type: object
+                type: array
               handledAnnotations:
                 additionalProperties:
                   items:
