@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2154,SC2034
 # Measured failovers, sourced by run.sh: FAILOVERS of each fault, on e2e/cluster, whose machines can be lost. A client
 # outside writes a row every few milliseconds through the cluster endpoint; what counts is the longest time without an
 # acknowledged write between the fault and the cluster's being whole again. In a third of the lost machines the

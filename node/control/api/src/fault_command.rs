@@ -32,7 +32,7 @@ pub struct TimedFaultArgs {
     /// Instances, storage nodes or zones, or `writer` for the writer of a single-master cluster. Default: writer.
     #[arg(value_name = "TARGET")]
     pub targets: Vec<String>,
-    /// How long the fault lasts, such as 30s or 5m. It then ends by itself. `break heal` ends it earlier.
+    /// How long the fault lasts, such as 30s or 5m. It then ends automatically. `break heal` ends it earlier.
     #[arg(long = "for", value_name = "DURATION", default_value = "60s", value_parser = parse_fault_duration)]
     pub duration: Duration,
 }

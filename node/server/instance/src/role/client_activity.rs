@@ -55,7 +55,7 @@ impl ClientActivity {
     ) -> Result<Option<ClientSessionGuard>, MysqlError> {
         let mut state = self.0.lock();
         if state.is_demoted {
-            let text = "This instance has just lost the writer role; connect again in a moment";
+            let text = "This instance has just lost the writer role; try again";
             return Err(MysqlError::new(1053, "08S01", text));
         }
         if attributes.iter().any(|(name, _)| name == INTERNAL_ATTRIBUTE) {

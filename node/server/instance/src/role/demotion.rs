@@ -2,7 +2,7 @@
 //!
 //! On Kubernetes, the endpoint moves about a second after the promotion of the new writer. A client that reconnects
 //! in between would reach the former writer, now a replica, and get error 1290 for as long as it keeps that
-//! connection. The instance therefore refuses clients for a moment after its demotion, and again once it learns of
+//! connection. The instance therefore refuses clients briefly after its demotion, and again once it learns of
 //! its successor. It accepts them in between, because an election can take any time.
 
 use std::time::{Duration, Instant};
