@@ -106,8 +106,9 @@ tools() { # cluster
   [ "$writer" != "$other" ] || other=$cluster-1
   expect "kubectl aurora status" aurora status
   expect "kubectl aurora failover goes where it is asked to" asked_for "$cluster" "$other"
+  expect "kubectl aurora failover goes straight back" asked_for "$cluster" "$writer"
   expect "$cluster is Ready again" becomes_ready "$cluster"
-  expect "kubectl aurora failover says why not" refuses "is already the writer" failover "$other"
+  expect "kubectl aurora failover says why not" refuses "is already the writer" failover "$writer"
   expect "kubectl aurora connect" aurora connect -- -Ne 'SELECT @@aurora_server_id'
   crashes() { aurora break kill "$1" | grep "killed the process of $1"; }
   expect "kubectl aurora break kill" crashes "$cluster-storage-1"

@@ -151,12 +151,15 @@ impl FailoverTracker {
         };
         let takeover = instance(cluster, new).and_then(|status| status.takeover.as_ref());
         let takeover_ms = takeover.map(|takeover| takeover.milliseconds);
+        let resigned = takeover.is_some_and(|takeover| takeover.reason == TakeoverReason::Resigned);
         if self.last_failover().is_none_or(|last_failover| last_failover.to.is_some()) {
-            let resigned = takeover.is_some_and(|takeover| takeover.reason == TakeoverReason::Resigned);
-            let cause = if resigned { FailoverCause::SteppedDown } else { FailoverCause::Unreachable };
-            self.start_failover(now - takeover_ms.unwrap_or(0.0), &previous, cause);
+            self.start_failover(now - takeover_ms.unwrap_or(0.0), &previous, FailoverCause::Unreachable);
         }
         let last_failover = self.timeline.failovers.back_mut().expect("a failover was just recorded");
+        // A writer that has stepped down may be briefly unready, which looks like a lost connection at first.
+        if resigned && last_failover.cause == FailoverCause::Unreachable {
+            last_failover.cause = FailoverCause::SteppedDown;
+        }
         let after = now - last_failover.at;
         last_failover.to = Some(new.to_owned());
         last_failover.noticed = takeover_ms.map(|takeover_ms| (after - takeover_ms).max(0.0));
@@ -286,6 +289,19 @@ mod tests {
         assert_eq!(tracker.timeline().failovers[0].cause, FailoverCause::Unreachable);
         tracker.observe(15.0, &cluster(Some("b"), [NodeState::Dead, NodeState::Ready]));
         assert_eq!(tracker.timeline().failovers[0].cause, FailoverCause::Exited);
+    }
+
+    #[test]
+    fn writer_that_is_unready_after_stepping_down_has_not_failed() {
+        let mut tracker = FailoverTracker::default();
+        tracker.observe(0.0, &cluster(Some("a"), [NodeState::Ready; 2]));
+        tracker.observe(10.0, &cluster(Some("a"), [NodeState::Unready, NodeState::Ready]));
+        let mut promoted = cluster(Some("b"), [NodeState::Unready, NodeState::Ready]);
+        let takeover = Some(Takeover { reason: TakeoverReason::Resigned, ..Takeover::default() });
+        promoted.nodes[1].status =
+            Some(NodeStatus::Instance(InstanceStatus { takeover, ..Default::default() }));
+        tracker.observe(15.0, &promoted);
+        assert_eq!(tracker.timeline().failovers[0].cause, FailoverCause::SteppedDown);
     }
 
     #[test]

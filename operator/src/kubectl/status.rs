@@ -7,7 +7,7 @@ use crds::cluster::{AuroraCluster, ClusterMode, KIND};
 use crds::conditions::{ConditionReason, ConditionType};
 use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::{RealismSpec, max_failover_delay};
-use crds::status::Condition;
+use crds::status::{Condition, InstanceSummary};
 use serde_json::{Value, json};
 
 use super::args::OutputFormat;
@@ -25,6 +25,7 @@ use crate::requests::unique_request_annotation_value;
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Reasons of the events that report a failed failover request.
 const FAILOVER_FAILURE_REASONS: [&str; 2] = ["FailoverRefused", "FailoverTimedOut"];
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) fn status(
@@ -199,6 +200,7 @@ pub(super) fn fail_over(
                 "{writer} is the new writer{took} (epoch {}, previous writer: {old})",
                 status.epoch.unwrap_or_default()
             ));
+            wait_for_former_writer(kubectl, name, old, status.instances)?;
             return Ok(ExitCode::SUCCESS);
         }
         if let Some(refused) = list_events(kubectl, name, &FAILOVER_FAILURE_REASONS)?
@@ -211,6 +213,23 @@ pub(super) fn fail_over(
     }
     kubectl.withdraw_request(name, ANNOTATION_FAILOVER_TO, &value)?;
     Err(PluginError::FailoverTimeout { seconds: timeout.as_secs(), name: name.to_owned() })
+}
+
+/// Waits while the former writer refuses clients after its demotion, so that the next command can connect to it.
+fn wait_for_former_writer(
+    kubectl: &Kubectl,
+    cluster: &str,
+    former: &str,
+    mut instances: Vec<InstanceSummary>,
+) -> Result<(), PluginError> {
+    let started_at = Instant::now();
+    while instances.iter().any(|one| one.name == former && one.state == "starting")
+        && started_at.elapsed() < REJOIN_TIMEOUT
+    {
+        kubectl.sleep(POLL_INTERVAL);
+        instances = kubectl.get_cluster(cluster)?.status.unwrap_or_default().instances;
+    }
+    Ok(())
 }
 
 /// Returns the identity and message of each of the cluster's warning events that has one of these reasons.
@@ -232,7 +251,7 @@ pub(super) fn list_events(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crds::status::{AuroraClusterStatus, InstanceSummary};
+    use crds::status::AuroraClusterStatus;
 
     #[test]
     fn status_output_lists_writer_instances_and_storage() {

@@ -11,6 +11,7 @@ use crds::status::RequestedFailover;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
+use node_api::InstanceState;
 
 use super::requests::mark_handled;
 use super::{ReconcileStep, auto_pause};
@@ -19,6 +20,9 @@ use crate::controller::status::ClusterEvent;
 
 /// Timeout for a requested failover, in addition to any delay that `spec.realism` simulates.
 const FAILOVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+
+/// How long after a failover a new request waits for the former writer.
+const REJOIN_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// Why a requested failover cannot start.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,10 +49,22 @@ pub(super) fn steps(
     match (&observed.failover_to, &observed.status.requested_failover) {
         // The request resumes a paused cluster, and waits for that.
         (Some(_), None) if auto_pause::stage(desired, observed) != AutoPauseStage::Active => (vec![], None),
+        (Some(_), None) if is_former_writer_rejoining(observed) => (vec![], None),
         (Some(to), None) => start_failover(desired, observed, to),
         (_, Some(request)) => track_failover(desired, observed, request),
         (None, None) => (vec![], None),
     }
+}
+
+/// Returns whether the former writer still refuses clients after its demotion. It may be the next target.
+fn is_former_writer_rejoining(observed: &ObservedCluster) -> bool {
+    observed.status.last_failover.as_ref().is_some_and(|last| {
+        let former = observed.instances.iter().find(|one| last.from.as_ref() == Some(&one.name));
+        last.time.parse().is_ok_and(|time: Timestamp| observed.now.duration_since(time) < REJOIN_TIMEOUT)
+            && former
+                .and_then(|one| one.live_status())
+                .is_some_and(|status| status.state == InstanceState::Starting)
+    })
 }
 
 fn start_failover(
@@ -134,4 +150,31 @@ fn track_failover(
     let event =
         ClusterEvent { kind: EventType::Warning, reason: EventReason::FailoverTimedOut, message: text };
     (vec![ReconcileStep::EmitEvent(event)], None)
+}
+
+#[cfg(test)]
+mod tests {
+    use crds::status::FailoverSummary;
+    use node_api::NodeStatus;
+
+    use super::*;
+    use crate::controller::plan::tests::{default_spec, observed_cluster};
+
+    #[test]
+    fn failover_back_to_a_demoted_writer_waits_until_it_is_ready() {
+        let mut ready = observed_cluster("rW");
+        ready.failover_to = Some("shop-0".to_owned());
+        let (from, time) = (Some("shop-0".to_owned()), ready.now.to_string());
+        ready.status.last_failover = Some(FailoverSummary { from, time, ..FailoverSummary::default() });
+        assert!(steps(&default_spec(), &ready).1.is_some());
+
+        let mut demoted = ready.clone();
+        let Some(NodeStatus::Instance(status)) = &mut demoted.instances[0].node.status else {
+            unreachable!()
+        };
+        (status.ready, status.state) = (false, InstanceState::Starting);
+        assert_eq!(steps(&default_spec(), &demoted), (vec![], None));
+        demoted.now += REJOIN_TIMEOUT;
+        assert!(matches!(steps(&default_spec(), &demoted), (refusal, None) if !refusal.is_empty()));
+    }
 }
