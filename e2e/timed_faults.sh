@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # `kubectl aurora break keep-down`, `freeze` and `isolate` on the multi-master example, sourced by run.sh. Uses
-# functions of tools.sh. FAULT_HOLD_SECONDS is the duration of each fault.
+# functions of tools.sh and setup.sh. FAULT_HOLD_SECONDS is the duration of each fault.
 
 # How long the other writers may pause, and how long after its fault a writer may need to commit again.
 SURVIVOR_PAUSE_MS=4000 RECOVERY_MS=15000
@@ -95,6 +95,22 @@ fault_needs_permission_to_exec() {
     && k delete role/no-exec rolebinding/no-exec >/dev/null
 }
 
+# The endpoint stays on the former writer until the operator returns. The session that has reached it must then end.
+session_leaves_former_writer() {
+  local writer password session code=0
+  writer=$(field shop .status.writer) password=$(secret_value shop-admin password)
+  has_no_operator() { [ -z "$(kubectl -n "$system" get pods -l app.kubernetes.io/name=borealis-operator -o name)" ]; }
+  is_replica() { [ "$(mysql_at shop-cluster "$password" --connect-timeout=2 -NBe 'SELECT @@innodb_read_only')" = 1 ]; }
+  is_open() { mysql_at shop-cluster "$password" -NBe 'SHOW PROCESSLIST' | grep -F 'SLEEP(90)'; }
+  scale_operator 0 && wait_until 60 "no operator runs" has_no_operator && aurora break keep-down "$writer" --for 3s \
+    && wait_until 60 "the endpoint leads to a replica" is_replica || code=1
+  mysql_at shop-cluster "$password" --skip-reconnect -e 'DO SLEEP(90)' >"$work/session" 2>&1 &
+  session=$!
+  wait_until 20 "the session is open" is_open || code=1
+  scale_operator 2
+  ! wait "$session" && grep 'ERROR 2013' "$work/session" && [ $code = 0 ] && new_writer shop "$writer" 'Disconnected|Silent'
+}
+
 timed_faults() {
   local hold=${FAULT_HOLD_SECONDS:-12} zone
   expect "orders is Ready" apply_example multi-master orders || return
@@ -112,4 +128,8 @@ timed_faults() {
   zone=$(field orders '.status.instances[0].zone')
   expect "a zone stays down" fault_holds "$hold" true keep-down orders "$zone"
   expect "orders: deletion leaves only the volumes" delete_cluster orders
+  free_volumes
+  expect "shop is Ready" apply_example single-master shop || return
+  open_to_outside shop
+  expect "a failover without the operator strands no session" session_leaves_former_writer
 }

@@ -317,6 +317,13 @@ pub fn max_failover_delay(parameters: &BTreeMap<String, String>) -> Duration {
     Duration::from_secs(bounds.into_iter().max().unwrap_or(0))
 }
 
+/// Returns the replica lag that these server variables simulate.
+pub fn simulated_replica_lag(parameters: &BTreeMap<String, String>) -> Duration {
+    let milliseconds =
+        parameters.get("borealis_replica_lag_milliseconds").and_then(|value| value.parse().ok());
+    Duration::from_millis(milliseconds.unwrap_or(0))
+}
+
 /// Returns Aurora MySQL's default `max_connections` for an instance class, or `None` if Aurora's
 /// documentation does not list the class.
 pub fn max_connections(class: &str) -> Option<i32> {

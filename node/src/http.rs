@@ -148,6 +148,7 @@ impl HttpState {
 pub(crate) struct InstanceApi {
     pub(crate) step_down: StepDownFn,
     pub(crate) pause: PauseFn,
+    pub(crate) endpoint_moved: Arc<dyn Fn() + Send + Sync>,
     pub(crate) end_simulation: EndSimulationFn,
     /// The `Authorization` header that privileged requests currently require.
     pub(crate) authorization: watch::Receiver<String>,
@@ -239,6 +240,7 @@ where
     let app = Router::new()
         .route("/metrics", get(metrics))
         .route("/v1/resign", post(step_down))
+        .route("/v1/endpoint-moved", post(endpoint_moved))
         .route("/v1/settings", post(settings::update_settings))
         .route("/v1/pause", post(pause::prepare))
         .route("/v1/end-simulation", post(simulation::end))
@@ -425,6 +427,15 @@ async fn step_down(State(node): State<HttpState>, headers: HeaderMap, body: Byte
         }
         Ok(_) => (StatusCode::CONFLICT, "this instance is not the writer\n").into_response(),
     }
+}
+
+async fn endpoint_moved(State(node): State<HttpState>, headers: HeaderMap) -> Response {
+    let Some(instance) = &node.instance else { return StatusCode::NOT_FOUND.into_response() };
+    if !instance.is_authorized(&headers) {
+        return unauthorized();
+    }
+    (instance.endpoint_moved)();
+    StatusCode::NO_CONTENT.into_response()
 }
 
 fn equal_in_constant_time(one: &[u8], other: &[u8]) -> bool {

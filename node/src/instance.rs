@@ -69,7 +69,9 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
         Arc::new(move |request| server.prepare_pause(request.if_idle_seconds.map(Duration::from_secs)));
     let server = metrics_source.clone();
     let end_simulation: http::EndSimulationFn = Arc::new(move || server.end_simulation());
+    let server = metrics_source.clone();
     let api = http::InstanceApi {
+        endpoint_moved: Arc::new(move || server.report_endpoint_move()),
         step_down,
         pause,
         end_simulation,

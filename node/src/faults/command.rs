@@ -1,7 +1,7 @@
 //! `borealis-node fault`, which the kubectl plugin runs in a pod. It changes the fault file, and waits until the node
 //! has applied the change.
 
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
@@ -20,6 +20,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FaultArgs {
+    /// Fail unless a fault can be started here.
+    Check,
     /// Start a fault, which replaces any other.
     Start {
         /// keep-down, freeze, isolate, isolate-inbound or isolate-outbound.
@@ -37,30 +39,25 @@ pub(crate) async fn run(args: FaultArgs) -> Result<(), NodeRoleError> {
         NodeRoleError::Argument(format!("this command must run in a pod, or with {FAULT_FILE_VARIABLE}"))
     })?;
     match args {
+        FaultArgs::Check => Ok(()),
         FaultArgs::Start { kind, duration } => {
-            let fault = Fault::starting_now(kind, duration);
-            let text = serde_json::to_vec(&fault).expect("a fault serializes to JSON");
-            node_atomic_file::write(&file, text)
-                .map_err(|source| NodeRoleError::System { action: "write the fault file", source })?;
-            let limit = CONFIRMATION_TIMEOUT.min(duration);
-            wait_until_applied(Some(fault), limit).await.or_else(|error| remove(&file).and(Err(error)))
+            let (previous, fault) = (Fault::read(&file), Some(Fault::starting_now(kind, duration)));
+            write(&file, fault)?;
+            let applied = wait_until_applied(fault, CONFIRMATION_TIMEOUT.min(duration)).await;
+            applied.or_else(|error| write(&file, previous).and(Err(error)))
         }
         FaultArgs::End => {
             let Some(fault) = Fault::read(&file) else { return Ok(()) };
-            remove(&file)?;
+            write(&file, None)?;
             let _ = writeln!(std::io::stdout(), "{}", fault.kind);
             wait_until_applied(None, CONFIRMATION_TIMEOUT).await
         }
     }
 }
 
-fn remove(file: &Path) -> Result<(), NodeRoleError> {
-    match std::fs::remove_file(file) {
-        Err(source) if source.kind() != ErrorKind::NotFound => {
-            Err(NodeRoleError::System { action: "remove the fault file", source })
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
+fn write(file: &Path, fault: Option<Fault>) -> Result<(), NodeRoleError> {
+    node_atomic_file::write(file, Fault::file_contents(fault))
+        .map_err(|source| NodeRoleError::System { action: "write the fault file", source })
 }
 
 async fn wait_until_applied(fault: Option<Fault>, limit: Duration) -> Result<(), NodeRoleError> {

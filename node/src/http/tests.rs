@@ -75,6 +75,7 @@ fn serve_all(
     let instance = Some(InstanceApi {
         step_down: resign,
         pause: Arc::new(|request| request.if_idle_seconds.is_none()),
+        endpoint_moved: Arc::new(|| {}),
         end_simulation: Arc::new(|| Ok(())),
         authorization: login,
         next_write,
@@ -187,13 +188,14 @@ fn step_down_requires_the_administrator_password() {
 }
 
 #[test]
-fn ending_a_simulation_requires_the_administrator_password() {
+fn requests_without_a_body_require_the_administrator_password() {
     let server = serve(instance(true, 1));
-    let post =
-        |headers: &str| http_request(&server, &format!("POST /v1/end-simulation HTTP/1.0\r\n{headers}\r\n"));
-    assert!(post("").contains(" 401 "));
-    // admin:secret
-    assert!(post("Authorization: Basic YWRtaW46c2VjcmV0\r\n").contains(" 204 "));
+    for path in ["/v1/end-simulation", "/v1/endpoint-moved"] {
+        let post = |headers: &str| http_request(&server, &format!("POST {path} HTTP/1.0\r\n{headers}\r\n"));
+        assert!(post("").contains(" 401 "));
+        // admin:secret
+        assert!(post("Authorization: Basic YWRtaW46c2VjcmV0\r\n").contains(" 204 "));
+    }
 }
 
 #[test]

@@ -69,6 +69,11 @@ fn frozen_writer_is_replaced_and_stays_frozen_across_a_restart_until_the_time_is
     cluster.wait_for_another_writer(&writer);
     load.wait_for_writes(20);
 
+    assert!(
+        !cluster.try_playground(&["break", "heal", "writer"]).status.success(),
+        "another instance is the writer now"
+    );
+
     let pid = instance(&cluster.status(), &writer)["pid"].clone();
     signal("QUIT", &[pid.to_string()]);
     cluster.wait_for("a new process that is frozen too", |status| {

@@ -1,6 +1,7 @@
 //! Executes the steps of a reconciliation plan in order. All decisions are made in `plan`.
 
 mod address_hints;
+mod endpoint_move;
 mod pause;
 mod secret_keys;
 
@@ -199,6 +200,9 @@ async fn apply_step(
     match step {
         ReconcileStep::SetRoleLabel { pod, role } => {
             outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ROLE, role)).await);
+        }
+        ReconcileStep::ReportEndpointMove(address) => {
+            endpoint_move::report(context, at, address, desired).await
         }
         ReconcileStep::SetZoneLabel { pod, zone } => {
             outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await);

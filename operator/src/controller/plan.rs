@@ -51,6 +51,8 @@ use rollout::RolloutProgress;
 pub(crate) enum ReconcileStep {
     /// Sets or removes a pod's role label.
     SetRoleLabel { pod: String, role: Option<&'static str> },
+    /// Tells a former writer that the cluster endpoint has just left it.
+    ReportEndpointMove(IpAddr),
     /// Sets a pod's zone label.
     SetZoneLabel { pod: String, zone: String },
     /// Applies the object with server-side apply.

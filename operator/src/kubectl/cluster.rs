@@ -111,6 +111,11 @@ pub(super) fn pod_zones(cluster: &AuroraCluster) -> Vec<(String, String)> {
     instances.chain(storage).filter_map(|(name, zone)| Some((name, zone?))).collect()
 }
 
+/// Returns whether the cluster's status lists a fault of this pod.
+pub(super) fn has_fault(cluster: &AuroraCluster, pod: &str) -> bool {
+    cluster.status.iter().flat_map(|status| &status.faults).any(|fault| fault.node == pod)
+}
+
 /// Returns the name of a ready instance that accepts writes.
 pub(super) fn find_writer(cluster: &AuroraCluster) -> Result<String, PluginError> {
     let mut instances = cluster.status.iter().flat_map(|status| &status.instances);

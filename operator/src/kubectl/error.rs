@@ -152,6 +152,14 @@ pub(crate) enum PluginError {
     UnknownTarget { target: String, cluster: String, available: String },
     #[error("in a multi-master cluster every instance is a writer; name one of them: {instances}")]
     SeveralWriters { instances: String },
+    #[error("the writer changes during a fault: name the instance, or no target to end all faults")]
+    HealWriter,
+    #[error("cannot kill the process of {pod}, and deleting the pod instead would end its fault")]
+    KillDuringFault {
+        pod: String,
+        #[source]
+        source: Box<PluginError>,
+    },
     #[error("the pod's image is too old for faults with a duration (run `kubectl aurora upgrade`)")]
     NoTimedFaults,
     #[error("cannot start the fault of {pod}")]

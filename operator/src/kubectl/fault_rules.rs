@@ -11,7 +11,7 @@ use node_setup::sql::SqlError;
 use serde::Serialize;
 
 use super::client::Kubectl;
-use super::cluster::read_credentials;
+use super::cluster::{has_fault, read_credentials};
 use super::error::PluginError;
 use super::tunnel::Tunnel;
 use crate::setup::connection::Connector;
@@ -31,9 +31,10 @@ pub(super) fn read(
     cluster: &AuroraCluster,
 ) -> Result<Option<Vec<FaultRule>>, PluginError> {
     let Some(status) = &cluster.status else { return Ok(None) };
-    let has_fault = |name: &str| status.faults.iter().any(|fault| fault.node == name);
-    let writer =
-        status.instances.iter().find(|one| one.role == "writer" && one.ready && !has_fault(&one.name));
+    let writer = status
+        .instances
+        .iter()
+        .find(|one| one.role == "writer" && one.ready && !has_fault(cluster, &one.name));
     let Some(writer) = writer else { return Ok(None) };
     let credentials = read_credentials(kubectl, cluster)?;
     let query = async {

@@ -17,7 +17,7 @@ use super::cluster::{
 };
 use super::error::PluginError;
 use super::kill::kill_pods;
-use super::timed_faults;
+use super::timed_faults::{self, HealOutcome, WRITER};
 
 /// How long to wait for a partitioned pod to be reported unreachable. The operator's status watch times out
 /// after seven seconds.
@@ -162,6 +162,7 @@ pub(super) fn force_delete_pods(kubectl: &Kubectl, pods: &[String]) -> Result<()
 fn heal(kubectl: &Kubectl, selected: Option<&str>, arguments: &[String]) -> Result<(), PluginError> {
     let (cluster, targets) = resolve_with_arguments(kubectl, selected, arguments)?;
     let mut pods = match targets {
+        _ if targets.iter().any(|target| target == WRITER) => return Err(PluginError::HealWriter),
         [] => pod_names(&cluster),
         _ => timed_faults::resolve_targets(&cluster, targets)?,
     };
@@ -178,9 +179,15 @@ fn heal(kubectl: &Kubectl, selected: Option<&str>, arguments: &[String]) -> Resu
         pods.clear();
     }
     // A user who may only exec into pods can end a fault.
-    if !(timed_faults::end(kubectl, &cluster, &pods)? || is_healed) {
+    let outcome = timed_faults::end(kubectl, &cluster, &pods)?;
+    if outcome != HealOutcome::Ended && !is_healed {
         policies?;
-        print_line("there is no fault to end");
+        print_line(match outcome {
+            HealOutcome::Unknown => {
+                "no fault was ended; the pods that could not be checked may still have one"
+            }
+            _ => "there is no fault to end",
+        });
     }
     Ok(())
 }

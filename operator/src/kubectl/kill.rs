@@ -11,7 +11,7 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use super::client::{Kubectl, print_error, print_line};
-use super::cluster::container_name;
+use super::cluster::{container_name, has_fault};
 use super::error::PluginError;
 use super::faults::force_delete_pods;
 
@@ -38,6 +38,9 @@ pub(super) fn kill_pods(
     for pod in pods {
         match inspect_container(kubectl, pod, container_name(cluster, pod)) {
             Ok(target) => targets.push(target),
+            Err(cause) if has_fault(cluster, pod) => {
+                return Err(PluginError::KillDuringFault { pod: pod.clone(), source: Box::new(cause) });
+            }
             Err(cause) => {
                 print_error(&format!(
                     "warning: cannot kill the process of {pod}: {cause}. Force-deleting the pod instead, which lets the process shut down gracefully."

@@ -9,13 +9,13 @@ use node_api::fault_command::TimedFaultCommand;
 
 use super::client::{Kubectl, print_error, print_line};
 use super::cluster::{
-    cluster_name, container_name, find_writer, instance_names, pod_names, pod_zones, resolve_with_arguments,
-    resume_if_auto_paused,
+    cluster_name, container_name, find_writer, has_fault, instance_names, pod_names, pod_zones,
+    resolve_with_arguments, resume_if_auto_paused,
 };
 use super::error::PluginError;
 
 /// The target that selects the writer of a single-master cluster.
-const WRITER: &str = "writer";
+pub(super) const WRITER: &str = "writer";
 
 /// Starts a fault on all of its targets, or on none.
 pub(super) fn start(
@@ -28,6 +28,12 @@ pub(super) fn start(
     let cluster = resume_if_auto_paused(kubectl, cluster)?;
     let default = [WRITER.to_owned()];
     let pods = resolve_targets(&cluster, if targets.is_empty() { &default } else { targets })?;
+    // Undoing a fault that has started would also end the one that it has replaced, so check all pods first.
+    if pods.len() > 1 {
+        for (pod, result) in pods.iter().zip(run_in_pods(kubectl, &cluster, &pods, &["check"])) {
+            result.map_err(|error| PluginError::StartFault { pod: pod.clone(), source: Box::new(error) })?;
+        }
+    }
     let seconds = args.duration.as_secs();
     let results =
         run_in_pods(kubectl, &cluster, &pods, &["start", &kind.to_string(), &format!("{seconds}s")]);
@@ -48,9 +54,22 @@ pub(super) fn start(
     Ok(())
 }
 
-/// Ends the faults of these pods, and returns whether there was one. Every pod is asked, because the cluster's status
+/// What [`end`] has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum HealOutcome {
+    Ended,
+    NoFault,
+    /// No fault was ended, but some pods could not be asked.
+    Unknown,
+}
+
+/// Ends the faults of these pods. Every pod is asked, because the cluster's status
 /// may be out of date. Only a pod whose fault is in the status must respond.
-pub(super) fn end(kubectl: &Kubectl, cluster: &AuroraCluster, pods: &[String]) -> Result<bool, PluginError> {
+pub(super) fn end(
+    kubectl: &Kubectl,
+    cluster: &AuroraCluster,
+    pods: &[String],
+) -> Result<HealOutcome, PluginError> {
     let (mut has_ended, mut failure, mut unchecked) = (false, None, Vec::new());
     for (pod, result) in pods.iter().zip(run_in_pods(kubectl, cluster, pods, &["end"])) {
         match result.map(|output| output.trim().parse::<FaultKind>()) {
@@ -59,9 +78,7 @@ pub(super) fn end(kubectl: &Kubectl, cluster: &AuroraCluster, pods: &[String]) -
                 has_ended = true;
             }
             Ok(Err(_)) | Err(PluginError::NoTimedFaults) => {}
-            Err(error)
-                if cluster.status.iter().flat_map(|status| &status.faults).any(|one| one.node == *pod) =>
-            {
+            Err(error) if has_fault(cluster, pod) => {
                 failure = Some(PluginError::EndFault { pod: pod.clone(), source: Box::new(error) });
             }
             Err(error) => unchecked.push((pod.as_str(), error)),
@@ -71,7 +88,12 @@ pub(super) fn end(kubectl: &Kubectl, cluster: &AuroraCluster, pods: &[String]) -
         let pods: Vec<&str> = unchecked.iter().map(|(pod, _)| *pod).collect();
         print_error(&format!("warning: cannot check {} for a fault: {cause}", pods.join(", ")));
     }
-    failure.map_or(Ok(has_ended), Err)
+    let outcome = match (has_ended, unchecked.is_empty()) {
+        (true, _) => HealOutcome::Ended,
+        (false, true) => HealOutcome::NoFault,
+        (false, false) => HealOutcome::Unknown,
+    };
+    failure.map_or(Ok(outcome), Err)
 }
 
 /// Runs `borealis-node fault` in all pods at the same time, and returns each one's output.

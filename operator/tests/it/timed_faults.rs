@@ -22,7 +22,7 @@ fn fault_starts_on_all_targets_or_on_none() {
 
     kubectl.write("shop-storage-1.error", "error: unrecognized subcommand 'fault'");
     assert!(kubectl.error_of(command).contains("shop-storage-1: the pod's image is too old"));
-    assert!(kubectl.take_requests().contains("exec shop-0 --container instance -- borealis-node fault end"));
+    assert!(!kubectl.take_requests().contains("fault start"));
 }
 
 #[test]
@@ -37,8 +37,13 @@ fn heal_fails_only_if_a_known_fault_remains() {
     assert_eq!(output_of(&kubectl, "break heal shop-2"), "there is no fault to end\n");
     assert!(!kubectl.take_requests().contains("delete"));
 
+    assert!(output_of(&kubectl, "break heal shop-0").ends_with("may still have one\n"));
+    assert!(kubectl.error_of("break heal writer").contains("name the instance"));
+
     kubectl.set_cluster(json!({ "status": { "faults": [{ "node": "shop-0", "kind": "freeze" }] } }));
     assert!(
         kubectl.error_of("break heal").contains("cannot end the fault of shop-0: pods/exec is forbidden")
     );
+    kubectl.write("pod", "{}");
+    assert!(kubectl.error_of("break kill shop-0").contains("would end its fault"));
 }

@@ -108,6 +108,12 @@ impl NodeClient {
         self.post("/v1/pause", request, Some(authorization)).await.map(drop)
     }
 
+    /// Tells a former writer that the cluster endpoint has just left it. Older releases respond with status 404.
+    pub async fn report_endpoint_move(&self, authorization: &str) -> Result<(), ClientError> {
+        let request = self.request(Method::POST, "/v1/endpoint-moved", Some(authorization));
+        self.send(request, Bytes::new()).await.map(drop)
+    }
+
     /// Makes a writer end all fault rules and other simulated faults.
     pub async fn end_simulation(&self, authorization: &str) -> Result<(), ClientError> {
         let request = self.request(Method::POST, "/v1/end-simulation", Some(authorization));

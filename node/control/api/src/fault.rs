@@ -48,6 +48,11 @@ impl Fault {
         Fault::parse(&std::fs::read(file).ok()?)
     }
 
+    /// Returns the contents of a fault file with this fault, or with none.
+    pub fn file_contents(fault: Option<Fault>) -> Vec<u8> {
+        serde_json::to_vec(&fault).expect("a fault serializes to JSON")
+    }
+
     fn parse(json: &[u8]) -> Option<Fault> {
         let fault: Fault = serde_json::from_slice(json).ok()?;
         fault.remaining().is_some_and(|remaining| remaining <= FAULT_DURATION_MAX).then_some(fault)
@@ -108,10 +113,11 @@ mod tests {
 
     #[test]
     fn only_a_valid_fault_that_has_not_ended_applies() {
-        let parse = |fault: Fault| Fault::parse(&serde_json::to_vec(&fault).unwrap());
+        let parse = |fault: Fault| Fault::parse(&Fault::file_contents(Some(fault)));
         let fault = Fault::starting_now(FaultKind::Freeze, FAULT_DURATION_MAX);
         assert_eq!(parse(fault), Some(fault));
         assert_eq!([1, u64::MAX].map(|until| parse(Fault { until, ..fault })), [None, None]);
+        assert_eq!(Fault::parse(&Fault::file_contents(None)), None);
         assert_eq!(Fault::parse(b"{"), None);
     }
 }

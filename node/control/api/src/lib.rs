@@ -17,6 +17,9 @@
 //!   `409` if the cluster has a later generation. Requires the same authentication.
 //! - `POST /v1/pause` with a [`PauseRequest`] makes an idle instance refuse new clients, or accept them again. It
 //!   returns `204`, or `409` if the instance is not idle. Requires the same authentication.
+//! - `POST /v1/endpoint-moved` tells a former writer that the cluster endpoint has just left it. Unless stale DNS is
+//!   simulated, it closes its connections and briefly refuses new ones. It returns `204`, and requires the same
+//!   authentication.
 //! - `POST /v1/end-simulation` makes a writer run `ALTER SYSTEM END SIMULATION` without a MySQL connection. It
 //!   returns `204`, or `409` with an error message. Requires the same authentication.
 //! - `POST /v1/addresses` with [`AddressHints`] tells a node the IP addresses of the storage pods, so that it

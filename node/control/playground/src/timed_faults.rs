@@ -1,7 +1,6 @@
 //! The `break` command. It writes the nodes' fault files, and the nodes do the rest
 //! (`docs/rfcs/0026-timed-faults.md`).
 
-use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
@@ -57,15 +56,11 @@ fn start(layout: &DataDir, command: &TimedFaultCommand) -> Result<(), Playground
         };
         return Err(PlaygroundError::Rejected(format!("{} {problem}", node.name)));
     }
-    let fault = Fault::starting_now(kind, args.duration);
-    let text = serde_json::to_vec(&fault).expect("a fault serializes to JSON");
-    let write = |name: &String| {
-        let file = layout.fault_file(name);
-        node_atomic_file::write(&file, &text).map_err(DataDirError::io("write", &file))
-    };
-    let written = names.iter().try_for_each(write).map_err(PlaygroundError::from);
-    if let Err(error) = written.and_then(|()| wait_until_applied(layout, &names, Some(fault))) {
-        names.iter().try_for_each(|name| end_fault(layout, name))?;
+    let fault = Some(Fault::starting_now(kind, args.duration));
+    let written =
+        names.iter().try_for_each(|name| write_fault(layout, name, fault)).map_err(PlaygroundError::from);
+    if let Err(error) = written.and_then(|()| wait_until_applied(layout, &names, fault)) {
+        names.iter().try_for_each(|name| write_fault(layout, name, report.faults.get(name).copied()))?;
         return Err(error);
     }
     for name in names {
@@ -75,6 +70,10 @@ fn start(layout: &DataDir, command: &TimedFaultCommand) -> Result<(), Playground
 }
 
 fn heal(layout: &DataDir, targets: &[String]) -> Result<(), PlaygroundError> {
+    if targets.iter().any(|target| target == WRITER) {
+        let text = "the writer changes during a fault: name the instance, or no target to end all faults";
+        return Err(PlaygroundError::Rejected(text.to_owned()));
+    }
     let report = fetch_status(layout)?;
     let selected = resolve_targets(&report, ProcessAction::Start, targets)?;
     let is_selected = |name: &str| targets.is_empty() || selected.iter().any(|node| node.name == name);
@@ -99,13 +98,16 @@ pub(crate) fn is_kept_down(layout: &DataDir, name: &str) -> bool {
     fault.is_some_and(|fault| fault.kind == FaultKind::KeepDown)
 }
 
-/// Removes a node's fault file, which ends its fault.
 pub(crate) fn end_fault(layout: &DataDir, name: &str) -> Result<(), DataDirError> {
+    write_fault(layout, name, None)
+}
+
+fn write_fault(layout: &DataDir, name: &str, fault: Option<Fault>) -> Result<(), DataDirError> {
     let file = layout.fault_file(name);
-    match std::fs::remove_file(&file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        result => result.map_err(DataDirError::io("remove", &file)),
+    if Fault::read(&file) == fault {
+        return Ok(());
     }
+    node_atomic_file::write(&file, Fault::file_contents(fault)).map_err(DataDirError::io("write", &file))
 }
 
 fn wait_until_applied(

@@ -26,7 +26,7 @@ use node_locks::memory_budget;
 use node_sql_types::error::SqlResult;
 use node_storage::certificates::Certificates;
 use node_storage::memory;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
@@ -147,9 +147,14 @@ pub struct InstanceHandle {
     pub volume: Arc<VolumeHandle>,
     pub settings: Arc<SettingsManager>,
     server: Arc<OnceLock<Arc<MysqlServer>>>,
+    endpoint_move: Arc<Notify>,
 }
 
 impl InstanceHandle {
+    /// Tells a former writer that the cluster endpoint has just left it.
+    pub fn report_endpoint_move(&self) {
+        self.endpoint_move.notify_one();
+    }
     /// Returns the MySQL server's statistics, or `None` if the server has not started.
     pub fn server_stats(&self) -> Option<crate::server::ServerStats> {
         self.server.get().map(|server| server.stats())
@@ -205,6 +210,7 @@ pub struct RunningInstance {
     stop_volume: CancellationToken,
     report: watch::Sender<InstanceReport>,
     server: Arc<OnceLock<Arc<MysqlServer>>>,
+    endpoint_move: Arc<Notify>,
 }
 
 /// Starts the instance's engine and the thread that communicates with the storage nodes. The MySQL server
@@ -251,6 +257,7 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
         stop_volume,
         report,
         server: Arc::default(),
+        endpoint_move: Arc::default(),
     })
 }
 
@@ -265,6 +272,7 @@ impl RunningInstance {
             volume: self.volume.clone(),
             settings: self.settings.clone(),
             server: self.server.clone(),
+            endpoint_move: self.endpoint_move.clone(),
         }
     }
     /// Returns the callback that handles a switchover request with an optional successor and expected epoch.
@@ -350,6 +358,15 @@ impl RunningInstance {
                 () = database_setup.wait_for_attempt() => {}
                 () = settings_task.wait_for_attempt() => {}
                 () = sleep_until(refuses_until.unwrap_or(since).into()), if refuses_until.is_some() => {}
+                () = self.endpoint_move.notified() => {
+                    // A replica that has just restarted and has no client yet need not become unready again.
+                    let may_strand_clients = |server: &&Arc<MysqlServer>| {
+                        !writing && (refuses_until.is_some() || server.connections() > 0)
+                    };
+                    if let Some(server) = server.as_ref().filter(may_strand_clients) {
+                        demotion = self.start_demotion(server);
+                    }
+                }
                 _ = every.tick() => {}
             }
         }
@@ -372,12 +389,18 @@ impl RunningInstance {
             server.set_writer(true);
             return Demotion::default();
         }
+        let demotion = self.start_demotion(server);
+        server.set_writer(false);
+        server.close_all();
+        demotion
+    }
+
+    /// Starts to refuse clients, unless the endpoint moves at once or is meant to be stale.
+    fn start_demotion(&self, server: &MysqlServer) -> Demotion {
         let follows_writer = self.config.mode == ClusterMode::SingleMaster
             && server.simulated_delays().stale_endpoint.is_zero();
         let delay = if follows_writer { self.config.endpoint_delay } else { Duration::ZERO };
         server.activity().set_demoted(!delay.is_zero());
-        server.set_writer(false);
-        server.close_all();
         Demotion::start(delay, Instant::now())
     }
 

@@ -80,6 +80,14 @@ fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -
         return vec![];
     }
     let mut steps = plan_endpoint_slices(desired, observed, Some(writer));
+    // The label changes only now, so it still marks the former writer even if no operator saw the failover.
+    let former = observed
+        .instances
+        .iter()
+        .filter(|one| has_label(one, ROLE_WRITER) && role(one, &writer.name) == Some(Role::Reader));
+    let addresses =
+        former.filter_map(|one| one.pod.as_ref().filter(|pod| pod.alive && !pod.deleting)?.address);
+    steps.extend(addresses.map(ReconcileStep::ReportEndpointMove));
     steps.extend(role_label_steps(observed, |instance| match role(instance, &writer.name) {
         Some(Role::Writer) => Some(ROLE_WRITER),
         Some(Role::Reader) => Some(ROLE_READER),

@@ -161,6 +161,7 @@ fn summary(steps: &[ReconcileStep]) -> Vec<String> {
     };
     let each = steps.iter().map(|step| match step {
         ReconcileStep::SetRoleLabel { pod, role } => format!("label {pod} {}", role.unwrap_or("none")),
+        ReconcileStep::ReportEndpointMove(address) => format!("report the move to {address}"),
         ReconcileStep::SetZoneLabel { pod, zone } => format!("locate {pod} {zone}"),
         ReconcileStep::Apply(object) => format!("apply {} {}", object.child.name, addresses(object)),
         ReconcileStep::ApplyBestEffort(object) => format!("renew {}", object.child.name),
@@ -220,6 +221,7 @@ fn other_endpoints_and_labels_follow_published_writer() {
             "apply shop-0 shop-0",
             "apply shop-1 shop-1",
             "apply shop-2 shop-2",
+            "report the move to 10.0.0.1",
             "label shop-0 reader",
             "label shop-1 writer",
         ]

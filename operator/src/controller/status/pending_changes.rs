@@ -75,7 +75,7 @@ pub(super) fn first_pending_change(
             return pending(ConditionReason::ChangePending, "updating the cluster's objects".to_owned());
         }
     }
-    let message = "waiting for the endpoints to reach the instances".to_owned();
+    let message = "waiting for the change to reach all endpoints".to_owned();
     pending(ConditionReason::EndpointsPending, message).filter(|_| are_endpoints_pending(observed, outcome))
 }
 

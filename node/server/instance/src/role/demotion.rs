@@ -4,6 +4,9 @@
 //! in between would reach the former writer, now a replica, and get error 1290 for as long as it keeps that
 //! connection. The instance therefore refuses clients briefly after its demotion, and again once it learns of
 //! its successor. It accepts them in between, because an election can take any time.
+//!
+//! If no operator was running, the endpoint moves much later, and the process may have restarted meanwhile. The
+//! operator therefore reports the move, and the instance then acts as if it had just been demoted.
 
 use std::time::{Duration, Instant};
 
