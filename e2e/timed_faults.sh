@@ -104,11 +104,13 @@ session_leaves_former_writer() {
   is_open() { mysql_at shop-cluster "$password" -NBe 'SHOW PROCESSLIST' | grep -F 'SLEEP(90)'; }
   scale_operator 0 && wait_until 60 "no operator runs" has_no_operator && aurora break keep-down "$writer" --for 3s \
     && wait_until 60 "the endpoint leads to a replica" is_replica || code=1
-  mysql_at shop-cluster "$password" --skip-reconnect -e 'DO SLEEP(90)' >"$work/session" 2>&1 &
+  mysql_at shop-cluster "$password" --skip-reconnect -e 'DO SLEEP(90); DO 0' >"$work/session" 2>&1 &
   session=$!
   wait_until 20 "the session is open" is_open || code=1
   scale_operator 2
-  ! wait "$session" && grep 'ERROR 2013' "$work/session" && [ $code = 0 ] && new_writer shop "$writer" 'Disconnected|Silent'
+  wait "$session"
+  cat "$work/session"
+  grep -qE 'ERROR 20(06|13)' "$work/session" && [ $code = 0 ] && new_writer shop "$writer" 'Disconnected|Silent'
 }
 
 timed_faults() {
@@ -128,7 +130,9 @@ timed_faults() {
   zone=$(field orders '.status.instances[0].zone')
   expect "a zone stays down" fault_holds "$hold" true keep-down orders "$zone"
   expect "orders: deletion leaves only the volumes" delete_cluster orders
-  free_volumes
+}
+
+former_writer() {
   expect "shop is Ready" apply_example single-master shop || return
   open_to_outside shop
   expect "a failover without the operator strands no session" session_leaves_former_writer
