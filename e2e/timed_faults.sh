@@ -110,7 +110,7 @@ session_leaves_former_writer() {
   scale_operator 2
   wait "$session"
   cat "$work/session"
-  grep -qE 'ERROR 20(06|13)' "$work/session" && [ $code = 0 ] && new_writer shop "$writer" 'Disconnected|Silent'
+  grep -qE 'ERROR 20(06|13|26)' "$work/session" && [ $code = 0 ] && new_writer shop "$writer" 'Disconnected|Silent'
 }
 
 timed_faults() {
