@@ -73,7 +73,8 @@ def backed_figures() -> dict[str, list[str]]:
         + sentence(EVERYDAY, r"\| load_data: TRUNCATE \|.* (\S+) \|\n"),
         "| The writer is killed": downtime("single-master | SIGKILL", "kill"),
         "| The writer freezes": downtime("single-master | SIGSTOP", "pause"),
-        "| One of three writers": downtime("multi-master | SIGKILL"),
+        "| The writer's host": cell(KUBERNETES, "node", "Median") + cell(KUBERNETES, "node", "Worst"),
+        "| One of three writers": downtime("multi-master | SIGKILL", "multi-kill"),
         "| The same with Galera": downtime("galera | SIGKILL"),
         "These failovers lost": [
             str(sum(map(int, lost_rows))),
