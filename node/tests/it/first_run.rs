@@ -154,8 +154,9 @@ fn up_fails_and_stops_everything_when_the_instances_exit() {
         let output = run_with_input(&mut home.playground(arguments), &TestManifest::small().yaml());
         assert!(text(&output.stderr).contains("the instances exit at startup"), "{output:?}");
         assert_eq!(output.status.code(), Some(1));
-        let pid_files = home.0.path().join(".local/share/borealis/playground/run");
-        assert_eq!(pid_files.read_dir().expect("it exists").count(), 0);
+        let run_dir = home.0.path().join(".local/share/borealis/playground/run");
+        let left: Vec<_> = run_dir.read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert_eq!(left, ["faults"], "no PID file is left");
     }
 }
 
