@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use node_api::{InstanceStatus, NodeStatus, TakeoverReason};
+use node_api::{NodeStatus, Takeover, TakeoverReason};
 use serde::Serialize;
 
 use crate::cluster_view::{ClusterView, NodeState};
@@ -106,6 +106,7 @@ impl FailoverTracker {
             }
         }
         self.track_writer(now, cluster);
+        self.apply_takeover(cluster);
         if let Some(last_failover) = self.timeline.failovers.back_mut()
             && last_failover.endpoint_moved.is_none()
             && last_failover.to.is_some()
@@ -149,23 +150,30 @@ impl FailoverTracker {
             }
             return;
         };
-        let takeover = instance(cluster, new).and_then(|status| status.takeover.as_ref());
-        let takeover_ms = takeover.map(|takeover| takeover.milliseconds);
-        let resigned = takeover.is_some_and(|takeover| takeover.reason == TakeoverReason::Resigned);
+        let takeover_ms = takeover_by(cluster, new).map(|takeover| takeover.milliseconds);
         if self.last_failover().is_none_or(|last_failover| last_failover.to.is_some()) {
             self.start_failover(now - takeover_ms.unwrap_or(0.0), &previous, FailoverCause::Unreachable);
         }
         let last_failover = self.timeline.failovers.back_mut().expect("a failover was just recorded");
-        // A writer that has stepped down may be briefly unready, which looks like a lost connection at first.
-        if resigned && last_failover.cause == FailoverCause::Unreachable {
-            last_failover.cause = FailoverCause::SteppedDown;
-        }
-        let after = now - last_failover.at;
         last_failover.to = Some(new.to_owned());
-        last_failover.noticed = takeover_ms.map(|takeover_ms| (after - takeover_ms).max(0.0));
-        last_failover.writer_slot_taken = Some(after);
+        last_failover.writer_slot_taken = Some(now - last_failover.at);
         last_failover.endpoint_moved = None;
         self.writer = Some(new.to_owned());
+    }
+
+    /// Adds what the new writer reports about its promotion. On Kubernetes, the endpoint can move before that report
+    /// arrives.
+    fn apply_takeover(&mut self, cluster: &ClusterView) {
+        if let Some(failover) = self.timeline.failovers.back_mut().filter(|last| last.noticed.is_none())
+            && let (Some(new), Some(promoted_after)) = (&failover.to, failover.writer_slot_taken)
+            && let Some(takeover) = takeover_by(cluster, new)
+        {
+            failover.noticed = Some((promoted_after - takeover.milliseconds).max(0.0));
+            // A writer that has stepped down may be briefly unready, which looks like a lost connection at first.
+            if takeover.reason == TakeoverReason::Resigned && failover.cause == FailoverCause::Unreachable {
+                failover.cause = FailoverCause::SteppedDown;
+            }
+        }
     }
 
     /// Records the time of the new writer's first commit.
@@ -201,9 +209,9 @@ fn push_bounded<T>(entries: &mut VecDeque<T>, one: T) {
     entries.push_back(one);
 }
 
-fn instance<'a>(cluster: &'a ClusterView, name: &str) -> Option<&'a InstanceStatus> {
+fn takeover_by<'a>(cluster: &'a ClusterView, name: &str) -> Option<&'a Takeover> {
     match cluster.find_node(name)?.status.as_ref()? {
-        NodeStatus::Instance(status) => Some(status),
+        NodeStatus::Instance(status) => status.takeover.as_ref(),
         NodeStatus::Storage(_) | NodeStatus::Archive(_) => None,
     }
 }
@@ -224,7 +232,7 @@ fn failure_cause(cluster: &ClusterView, writer: &str) -> Option<FailoverCause> {
 #[cfg(test)]
 mod tests {
     use crds::cluster::ClusterMode;
-    use node_api::Takeover;
+    use node_api::InstanceStatus;
 
     use super::*;
     use crate::cluster_view::{EndpointView, NodeView};
@@ -297,6 +305,9 @@ mod tests {
         tracker.observe(0.0, &cluster(Some("a"), [NodeState::Ready; 2]));
         tracker.observe(10.0, &cluster(Some("a"), [NodeState::Unready, NodeState::Ready]));
         let mut promoted = cluster(Some("b"), [NodeState::Unready, NodeState::Ready]);
+        promoted.nodes[1].status = Some(NodeStatus::Instance(InstanceStatus::default()));
+        // The endpoint has moved, but the new writer's status has not arrived yet.
+        tracker.observe(14.0, &promoted);
         let takeover = Some(Takeover { reason: TakeoverReason::Resigned, ..Takeover::default() });
         promoted.nodes[1].status =
             Some(NodeStatus::Instance(InstanceStatus { takeover, ..Default::default() }));

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { browse, learn, well } from "./steps.mjs";
 
 const browser = await browse();
+const page = await browser.newPage();
 try {
-  const page = await browser.newPage();
   page.setDefaultTimeout(90_000);
   const errors = [];
   page.on("pageerror", (error) => errors.push(error.stack));
@@ -29,6 +29,9 @@ try {
   assert.match((await learn(page, "The writer fails")).join("\n"), /after the deletion/);
   assert.deepEqual(errors, []);
   console.log(`from ${writer} to ${next}, on to ${await leads()}, and through a lesson`);
+} catch (error) {
+  console.log(await page.locator("#timeline").innerText());
+  throw error;
 } finally {
   await browser.close();
 }
