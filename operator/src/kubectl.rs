@@ -22,6 +22,7 @@ mod replace_volume;
 mod routes;
 mod snapshots;
 mod status;
+mod test;
 mod timed_faults;
 mod tunnel;
 mod upgrade;
@@ -63,6 +64,7 @@ fn run_command(
     match command {
         PluginCommand::Status { output, .. } => status::status(kubectl, cluster, output),
         PluginCommand::Watch(args) => watch::watch(kubectl, cluster, &args),
+        PluginCommand::Test(args) => Ok(test::test(kubectl, cluster, &args)),
         PluginCommand::PortForward(args) => port_forward::forward_ports(kubectl, cluster, &args),
         PluginCommand::Failover { instance, .. } => status::fail_over(kubectl, cluster, instance.as_ref()),
         PluginCommand::Backtrack { snapshot: Some(snapshot), .. } => {

@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use crds::target_time::TargetTime;
 
 use super::faults::FaultCommand;
-use super::{port_forward, verify, watch};
+use super::{port_forward, test, verify, watch};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,6 +18,7 @@ Examples:
   kubectl aurora connect                Open a MySQL prompt on the writer
   kubectl aurora port-forward           Forward local ports to the endpoints, also across failovers
   kubectl aurora watch                  Write rows, and show each error and gap during a failover
+  kubectl aurora test -- ./traffic.sh   Test the application with faults and races while it gets traffic
   kubectl aurora console                Print the URL of the cluster's web console
   kubectl aurora break kill             Kill the writer to cause a failover
   kubectl aurora failover shop-2        Make shop-2 the writer in a planned failover
@@ -85,6 +86,14 @@ pub(super) enum PluginCommand {
     /// check. The exit code is 1 if a row was lost or the rows could not be checked.
     #[command(override_usage = "kubectl aurora watch [OPTIONS] [CLUSTER] [INSTANCE]...")]
     Watch(watch::WatchArgs),
+    /// Run an application that uses the cluster through Aurora's failures and through races, and report what it does
+    /// wrong.
+    ///
+    /// The cluster needs the parameter borealis_application_tests. The command sends traffic to the application, and
+    /// --timeout limits each of its runs. Exit codes: 0 if no scenario fails, 1 if one does, 2 if nothing could be
+    /// judged, 130 if interrupted.
+    #[command(override_usage = "kubectl aurora test [OPTIONS] [CLUSTER] [-- <COMMAND>...]")]
+    Test(Box<test::TestArgs>),
     /// Forward local ports to a cluster's endpoints. New connections follow each endpoint through failovers and
     /// pod restarts.
     #[command(override_usage = "kubectl aurora port-forward [OPTIONS] [CLUSTER] [ENDPOINT]...")]
@@ -290,6 +299,7 @@ impl PluginCommand {
             | PluginCommand::Report { name, .. }
             | PluginCommand::Verify(verify::VerifyArgs { name, .. })
             | PluginCommand::Snapshots { name, delete: false, .. } => name.take(),
+            PluginCommand::Test(args) => args.name.take(),
             PluginCommand::Clone { name, second, .. }
             | PluginCommand::Snapshot { name, second }
             | PluginCommand::Replace { node: name, second }

@@ -40,8 +40,8 @@ pub(super) fn forward_ports(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the name and the Service of each of the cluster's endpoints.
-fn list_endpoints(cluster: &AuroraCluster) -> Vec<(String, String)> {
+/// Returns the name and the Service of each of the cluster's endpoints, except the custom ones.
+pub(super) fn built_in_endpoints(cluster: &AuroraCluster) -> Vec<(String, String)> {
     let Some(name) = ClusterName::new(cluster_name(cluster)) else { return vec![] };
     let mut endpoints = Vec::new();
     if cluster.spec.mode == ClusterMode::SingleMaster {
@@ -49,6 +49,12 @@ fn list_endpoints(cluster: &AuroraCluster) -> Vec<(String, String)> {
         endpoints.push(("reader".to_owned(), name.reader_endpoint()));
     }
     endpoints.extend(instance_names(cluster).into_iter().map(|instance| (instance.clone(), instance)));
+    endpoints
+}
+
+fn list_endpoints(cluster: &AuroraCluster) -> Vec<(String, String)> {
+    let Some(name) = ClusterName::new(cluster_name(cluster)) else { return vec![] };
+    let mut endpoints = built_in_endpoints(cluster);
     endpoints.extend(cluster.spec.endpoints.keys().map(|key| (key.clone(), name.custom_endpoint(key))));
     endpoints
 }

@@ -97,7 +97,7 @@ pub(super) fn end(
 }
 
 /// Runs `borealis-node fault` in all pods at the same time, and returns each one's output.
-fn run_in_pods(
+pub(super) fn run_in_pods(
     kubectl: &Kubectl,
     cluster: &AuroraCluster,
     pods: &[String],

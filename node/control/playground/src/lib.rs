@@ -101,7 +101,7 @@ pub enum PlaygroundError {
     #[error(transparent)]
     Setup(#[from] sql_setup::SetupError),
     #[error(transparent)]
-    Test(#[from] fault_test::TestError),
+    Test(#[from] node_app_test::TestError),
     #[error(
         "the instances exit at startup, so the cluster was stopped. Last lines of the log of {instance}:\n{log}"
     )]

@@ -316,7 +316,9 @@ impl MysqlServer {
         self.enabled_lock_server().into_iter().for_each(LockServerClient::start);
     }
     pub(crate) fn simulated_delays(&self) -> SimulatedDelays {
-        SimulatedDelays::from_variables(&self.backend.instance.variables)
+        let instance = &self.backend.instance;
+        SimulatedDelays::from_variables(&instance.variables)
+            .with_min_lag(instance.faults.tracer.replica_lag())
     }
     /// Closes every client connection but keeps accepting new ones. Used when the instance stops being the
     /// writer.

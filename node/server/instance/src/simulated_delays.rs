@@ -31,6 +31,10 @@ impl SimulatedDelays {
             failover: (seconds("borealis_min_failover_seconds"), seconds("borealis_max_failover_seconds")),
         }
     }
+
+    pub(crate) fn with_min_lag(self, lag: Duration) -> SimulatedDelays {
+        SimulatedDelays { replica_lag: self.replica_lag.max(lag), ..self }
+    }
 }
 
 /// The simulated delays, in milliseconds, shared with the thread that communicates with the storage nodes.

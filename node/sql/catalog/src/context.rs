@@ -106,6 +106,8 @@ pub trait SessionHost: ClusterHost {
     fn release_connection(&self, _connection: u64) {}
     /// Applies the global variables that configure the process, before SET GLOBAL returns.
     fn on_global_variable_set(&self, _variables: &GlobalVariables) {}
+    /// Applies the replica lag that a test has just asked for.
+    fn set_test_replica_lag(&self, _variables: &GlobalVariables, _lag: Duration) {}
     /// Returns whether the cluster's parameters turn the binary log on, or `None` while this writer cannot be sure that
     /// it has the current ones.
     fn binary_log_request(&self, variables: &GlobalVariables) -> SqlResult<Option<bool>> {

@@ -42,6 +42,7 @@ mod statistics;
 pub(crate) mod store;
 mod temporary;
 mod time_limit;
+mod trace;
 pub(crate) mod transactions;
 mod xa;
 
@@ -49,6 +50,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use node_fault_rules::trace::TraceEvent;
 use node_locks::Mutex;
 use node_schema_change::SessionLocks;
 use node_sql_catalog::accounts::AccountPolicy;
@@ -253,6 +255,7 @@ impl Session {
             Statement::Query(query) => query.columns.clone(),
             Statement::Show(show) => crate::show::columns(show),
             Statement::InjectFault(InjectedFault::End) => alter_system::ended_rule_columns(),
+            Statement::InjectFault(InjectedFault::Trace(_)) => trace::record_columns(),
             _ => Vec::new(),
         };
         let handle = self.next_handle;
@@ -619,6 +622,9 @@ impl Session {
             let _ = self.end_forwarded_transaction("ROLLBACK");
         }
         let txn = self.slot.lock().txn.take();
+        if self.faults.has_traced_transaction && txn.as_ref().is_some_and(|txn| txn.has_writes()) {
+            self.trace(TraceEvent::RolledBack);
+        }
         drop(txn);
         self.engine.release_metadata_locks();
         self.transaction.end();
@@ -651,6 +657,8 @@ impl Drop for Session {
             self.context.instance.performance.statements.unregister_thread(&thread);
         }
         self.context.release_all_named_locks();
+        self.trace(TraceEvent::Closed);
+        self.tracer().detach(self.cluster_wide_id().1);
     }
 }
 

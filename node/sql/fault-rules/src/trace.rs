@@ -1,63 +1,154 @@
-//! The statement trace from which `playground test` learns what a program did. It contains no row values.
+//! The messages between a test of an application and the instances that it traces
+//! (`docs/rfcs/0027-application-tests.md`). They travel as JSON in `ALTER SYSTEM TRACE`, and contain no row values.
 
-use std::fs::File;
-use std::io::Write;
-use std::sync::LazyLock;
 use std::time::Duration;
 
+use node_sql_types::faults::FaultRule;
 use node_sql_types::schema::TableName;
 use serde::{Deserialize, Serialize};
 
-/// The environment variable that names an existing file. All instances append to it, one JSON object per line.
-pub const TRACE_FILE_VARIABLE: &str = "BOREALIS_TEST_TRACE";
+/// The parameter with which a cluster opts in.
+pub const OPT_IN_PARAMETER: &str = "borealis_application_tests";
+/// An instance refuses a test that has another version of these messages.
+pub const TRACE_VERSION: u32 = 1;
+/// A trace ends this long after its last request.
+pub const TRACE_LEASE: Duration = Duration::from_secs(10);
 
-static TRACE_FILE: LazyLock<Option<File>> = LazyLock::new(|| {
-    let path = std::env::var_os(TRACE_FILE_VARIABLE)?;
-    Some(File::options().append(true).open(path).expect("the test has created its trace file"))
-});
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TraceCommand<Request = TraceRequest> {
+    pub version: u32,
+    /// Identifies the trace. An instance has at most one.
+    pub token: u64,
+    pub request: Request,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum TraceRequest {
+    /// Starts the trace, or takes it over from an earlier connection. When this connection closes, the settings end
+    /// and all held statements continue.
+    Attach(TraceSettings),
+    Configure(TraceSettings),
+    /// Returns the records with a greater sequence number, and waits up to `wait` for the first one.
+    Poll {
+        acknowledged: u64,
+        wait: Duration,
+    },
+    Resume {
+        sequence: u64,
+        action: ResumeAction,
+    },
+    Stop,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct TraceSettings {
+    /// Only the sessions of this user are traced.
+    pub user: Option<String>,
+    /// Whether every statement and every commit waits for [`TraceRequest::Resume`] before it starts.
+    pub holds_all: bool,
+    /// The text of a statement that waits. So does the commit of its transaction, before and after it takes effect.
+    pub breakpoint: Option<String>,
+    pub replica_lag: Duration,
+    /// Whether the instance refuses logins and closes each traced connection at its next statement.
+    pub is_down: bool,
+    /// The first table that generates an ID skips this many, the second twice as many, and so on.
+    pub skipped_ids: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum ResumeAction {
+    Continue,
+    /// Only the rule's action and position matter.
+    Simulate(FaultRule),
+    /// Rolls back instead of committing, and reports success.
+    DiscardCommit,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TracedWrite {
+pub struct TracedStatement {
     /// The client's statement, without its values.
-    pub statement: String,
-    /// INSERT, UPDATE or DELETE.
-    pub verb: String,
+    pub text: String,
+    pub verb: Verb,
+    /// The tables that it changes, or else those that it reads.
     pub tables: Vec<TableName>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Verb {
+    Select,
+    LockingSelect,
+    Insert,
+    Update,
+    Delete,
+}
+
+impl Verb {
+    pub fn is_write(self) -> bool {
+        !matches!(self, Self::Select | Self::LockingSelect)
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TraceEvent {
-    /// A write is about to start.
-    Write(TracedWrite),
-    ReplicaRead(Vec<TableName>),
-    /// `changed` lists the tables of `writes` in which rows have changed.
-    Commit {
-        writes: Vec<TracedWrite>,
-        changed: Vec<TableName>,
+    /// A statement that uses a table is about to start.
+    Statement {
+        statement: TracedStatement,
+        /// Whether its transaction has already begun a write.
+        follows_write: bool,
+        on_replica: bool,
+        /// The comment in which a framework names the statement's source.
+        comment: Option<String>,
     },
-    /// A rule fires in a transaction that has begun these writes.
-    Fault(Vec<TracedWrite>),
-    Error(u16),
-    /// The client of a hung statement has closed its connection or cancelled the statement.
-    HangAbandoned,
+    /// A transaction with changes is about to commit.
+    Commit,
+    /// Lists the tables that the transaction's statements have changed.
+    Committed(Vec<TableName>),
+    /// A transaction with changes has been rolled back.
+    RolledBack,
+    /// The server has finished a client's request.
+    Finished {
+        error: Option<u16>,
+        in_transaction: bool,
+    },
+    /// The client of a held statement has closed its connection or cancelled the statement.
+    Abandoned,
+    Closed,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TraceRecord {
+    pub sequence: u64,
     /// Unix time.
     pub time: Duration,
-    pub instance: String,
     pub connection: u64,
     pub event: TraceEvent,
+    /// Whether the session waits for [`TraceRequest::Resume`].
+    pub is_held: bool,
 }
 
-pub fn is_enabled() -> bool {
-    TRACE_FILE.is_some()
+/// Returns the comment at the start or the end of a statement. One in the middle could be part of a string value.
+pub fn source_comment(sql: &str) -> Option<String> {
+    const CHARACTERS_MAX: usize = 500;
+    let sql = sql.trim().trim_end_matches(';').trim_end();
+    let trailing = || Some(sql.strip_suffix("*/")?.rsplit_once("/*")?.1);
+    let leading = || Some(sql.strip_prefix("/*")?.split_once("*/")?.0);
+    let comment = trailing().or_else(leading).filter(|comment| !comment.starts_with(['!', '+']))?;
+    Some(comment.trim().chars().take(CHARACTERS_MAX).collect())
 }
 
-pub fn append(instance: String, connection: u64, event: TraceEvent) {
-    let Some(mut file) = TRACE_FILE.as_ref() else { return };
-    let record = TraceRecord { time: super::unix_time(), instance, connection, event };
-    let line = serde_json::to_string(&record).expect("a record serializes to JSON") + "\n";
-    file.write_all(line.as_bytes()).expect("an incomplete trace would falsify the test");
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_comments_outside_the_statement_are_reported() {
+        for (sql, expected) in [
+            ("SELECT 1 /*file='a.py%3A3'*/;", Some("file='a.py%3A3'")),
+            ("/* a.rb:3 */ SELECT '/* private */'", Some("a.rb:3")),
+            ("SELECT '/* private */'", None),
+            ("/*!80000 SELECT 'private' */", None),
+        ] {
+            assert_eq!(source_comment(sql).as_deref(), expected, "{sql}");
+        }
+    }
 }

@@ -20,6 +20,8 @@ pub enum InjectedFault {
     Rule(FaultRule),
     /// ALTER SYSTEM END SIMULATION.
     End,
+    /// ALTER SYSTEM TRACE, with a request of the `test` command.
+    Trace(String),
 }
 
 /// `SIMULATE … READ REPLICA FAILURE`.

@@ -1,220 +1,218 @@
-//! The temporary clusters of a test, and the manifest and scripts from which they are built.
+//! The temporary clusters of a test. Each starts from a snapshot of the initial data.
 
 use std::fs::{self, File};
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use crds::cluster::ClusterMode;
-use crds::cluster::IntOrString;
-use crds::manifest::AuroraClusterManifest;
-use crds::realism::RealismSpec;
+use crds::realism::max_failover_delay;
 use mysql::Conn;
 use node_api::Role;
-use node_fault_rules::trace::TRACE_FILE_VARIABLE;
-use node_setup::init_sql::LoadedScript;
+use node_app_test::{Address, Cluster, Endpoints, Interruption, Platform, Test, TestError};
+use node_mysql_client::TlsPolicy;
+use node_setup::sql::SqlError;
 use tempfile::TempDir;
 
+use super::TestArgs;
+use super::fixture::Fixture;
 use super::processes::Processes;
-use super::scenarios::STALE_ENDPOINT_SECONDS;
-use super::{TestArgs, TestError};
-use crate::commands::{fetch_status, print_notice};
-use crate::data_dir::{DataDir, random_password};
-use crate::manifest::{self, ValidatedManifest};
+use crate::commands::{fetch_status, send_request};
+use crate::control::{ControlRequest, ProcessAction};
+use crate::data_dir::DataDir;
 use crate::ports::loopback;
-use crate::sql_setup::{SqlSetup, connect_without_sql_mode};
-use crate::status::{Credentials, StatusReport};
-use crate::{ParameterValidator, process};
+use crate::process;
+use crate::status::StatusReport;
 
 pub(super) const DATA_DIR_VARIABLE: &str = "BOREALIS_PLAYGROUND_DIR";
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
+const SNAPSHOT: &str = "initial";
 
-pub(super) struct Fixture {
-    pub(super) source: ValidatedManifest,
-    pub(super) setup: SqlSetup,
-    /// The administrator's password.
-    password: String,
-    port: u16,
+pub(super) struct TemporaryClusters<'a> {
+    fixture: &'a Fixture,
+    mode: ClusterMode,
+    /// The account of `--user`.
+    user: Option<&'a String>,
+    processes: &'a Processes,
+    interruption: Interruption,
+    dir: TempDir,
 }
 
-impl Fixture {
-    pub(super) fn read(args: &TestArgs, check: ParameterValidator) -> Result<Self, TestError> {
-        let (mut manifest, origin) =
-            manifest::read(args.file.as_deref(), None).map_err(TestError::playground)?;
-        if args.file.is_none() {
-            manifest.spec.storage.nodes = 3;
-        }
-        let source = manifest::validate_for_playground(manifest, origin).map_err(TestError::playground)?;
-        manifest::check_parameters(&source, check).map_err(TestError::playground)?;
-        for (_, warning) in manifest::ignored_fields(&source.manifest.spec) {
-            print_notice(&format!("Warning: {warning}."));
-        }
-        let mut setup = SqlSetup::default().resolve(&source).map_err(TestError::playground)?;
-        for (number, path) in (1..).zip(&args.init) {
-            let text = fs::read_to_string(path).map_err(TestError::file("read", path))?;
-            let name = format!("{number} ({:.50})", path.file_name().unwrap_or_default().to_string_lossy());
-            setup.scripts.push(LoadedScript { name, text, is_secret: false });
-        }
-        if let Some(user) = args.user.as_ref().filter(|user| !setup.passwords.contains_key(*user)) {
-            return Err(TestError::Untestable(format!("the manifest's spec.users does not list {user}")));
-        }
-        Ok(Self {
-            source,
-            setup,
-            password: random_password().map_err(TestError::playground)?,
-            port: args.port,
-        })
-    }
-
-    pub(super) fn mode(&self) -> ClusterMode {
-        self.source.cluster.mode
-    }
-
-    /// Returns a manifest that can fail over, and that never touches the user's object store.
-    pub(super) fn manifest(&self, mode: ClusterMode) -> AuroraClusterManifest {
-        let mut manifest = self.source.manifest.clone();
-        let spec = &mut manifest.spec;
-        (spec.mode, spec.instances) = (mode, spec.instances.max(2));
-        (spec.backup, spec.backtrack_window, spec.auto_pause, spec.bootstrap) = (None, None, None, None);
-        (spec.users, spec.databases) = (Vec::new(), Vec::new());
-        // A cluster that starts from a snapshot would disable it.
-        spec.parameters.entry("event_scheduler".into()).or_insert(IntOrString::Text("ON".into()));
-        let given = spec.realism.take().unwrap_or_default();
-        spec.realism = Some(match mode {
-            ClusterMode::SingleMaster => RealismSpec {
-                aurora_failures: given.aurora_failures.or(Some(true)),
-                stale_endpoint_seconds: given
-                    .stale_endpoint_seconds
-                    .or(given.preset.is_none().then_some(STALE_ENDPOINT_SECONDS)),
-                // A run without faults has no lag.
-                replica_lag_milliseconds: Some(0),
-                ..given
-            },
-            ClusterMode::MultiMaster => RealismSpec {
-                instance_class: given.instance_class,
-                aurora_defaults: given.aurora_defaults,
-                ..RealismSpec::default()
-            },
-        });
-        manifest
-    }
-}
-
-pub(super) fn temporary_dir() -> Result<TempDir, TestError> {
+fn temporary_dir() -> Result<TempDir, TestError> {
     TempDir::with_prefix("borealis-test-")
         .map_err(TestError::file("create a directory in", &std::env::temp_dir()))
 }
 
-/// A running cluster. Dropping it ends all processes of the test, and deletes the cluster's data.
-pub(super) struct TemporaryCluster<'a> {
-    processes: &'a Processes,
-    pub(super) layout: DataDir,
-    pub(super) supervisor: u32,
-    dir: TempDir,
-}
-
-impl Drop for TemporaryCluster<'_> {
-    fn drop(&mut self) {
-        self.processes.kill_all_except(None);
-    }
-}
-
-impl<'a> TemporaryCluster<'a> {
-    pub(super) fn start(
-        fixture: &Fixture,
-        manifest: &AuroraClusterManifest,
-        snapshot: Option<&Path>,
+impl<'a> TemporaryClusters<'a> {
+    /// Creates the initial data, and saves it as a snapshot.
+    pub(super) fn prepare(
+        test: &Test<'_>,
+        args: &'a TestArgs,
+        fixture: &'a Fixture,
+        mode: ClusterMode,
         processes: &'a Processes,
     ) -> Result<Self, TestError> {
-        let dir = temporary_dir()?;
-        let layout = DataDir::at(&dir.path().join("cluster")).map_err(TestError::playground)?;
+        let (user, interruption) = (args.user.as_ref(), test.interruption());
+        let clusters = Self { fixture, mode, user, processes, interruption, dir: temporary_dir()? };
+        let cluster = clusters.start(None, None)?;
+        let (setup, spec, writer) =
+            (fixture.setup.clone(), fixture.source.cluster.setup.clone(), cluster.writer());
+        let login = cluster.status.credentials.clone();
+        clusters
+            .interruption
+            .interruptible(move || setup.apply(&spec, writer, &login))?
+            .map_err(TestError::platform)?;
+        if let Some(script) = &args.setup {
+            test.run_setup(&clusters, &cluster, script)?;
+        }
+        let request = ControlRequest::Snapshot { name: Some(SNAPSHOT.into()), hidden: false };
+        send_request(&cluster.directory.layout, &request).map_err(TestError::platform)?;
+        fs::rename(cluster.directory.layout.snapshots_dir().join(SNAPSHOT), clusters.snapshot())?;
+        Ok(clusters)
+    }
+
+    fn snapshot(&self) -> PathBuf {
+        self.dir.path().join(SNAPSHOT)
+    }
+
+    fn start(
+        &self,
+        snapshot: Option<&Path>,
+        user: Option<&String>,
+    ) -> Result<TemporaryCluster<'a>, TestError> {
+        let (dir, fixture) = (temporary_dir()?, self.fixture);
+        let layout = DataDir::at(&dir.path().join("cluster")).map_err(TestError::platform)?;
         layout
             .create_and_lock()
             .and_then(|_| layout.write_password(&fixture.password))
-            .map_err(TestError::playground)?;
-        let mut cluster = Self { processes, layout, supervisor: 0, dir };
-        let (file, log) = (cluster.dir.path().join("manifest.json"), cluster.layout.log_file("playground"));
-        fs::write(&file, serde_json::to_vec(manifest).expect("a manifest serializes to JSON"))?;
-        File::create(cluster.trace_file())?;
+            .map_err(TestError::platform)?;
+        let (file, log) = (dir.path().join("manifest.json"), File::create(layout.log_file("playground"))?);
+        fs::write(
+            &file,
+            serde_json::to_vec(&fixture.manifest(self.mode)).expect("a manifest serializes to JSON"),
+        )?;
         let mut up = Command::new(process::current_binary()?);
         up.args(["playground", "up", "--port", &fixture.port.to_string(), "--file"]).arg(file);
-        up.arg("--data-dir").arg(cluster.layout.root()).env(TRACE_FILE_VARIABLE, cluster.trace_file());
+        up.arg("--data-dir").arg(layout.root());
         if let Some(snapshot) = snapshot {
             up.args(["--skip-verification", "--from-snapshot"]).arg(snapshot);
         }
-        let (mut child, began) = (process::spawn(up, None, File::create(log)?)?, Instant::now());
-        cluster.supervisor = child.id();
-        processes.wait_for(|| {
+        let (mut child, began) =
+            (self.processes.start_cluster(|| process::spawn(up, None, log))?, Instant::now());
+        let directory =
+            ClusterDirectory { processes: self.processes, supervisor: child.id(), layout, _dir: dir };
+        let status = self.interruption.wait_for(|| {
             if child.try_wait()?.is_some() || began.elapsed() > READY_TIMEOUT {
-                let log = cluster.layout.log_tail("playground", 5).join("\n");
+                let log = directory.layout.log_tail("playground", 5).join("\n");
                 return Err(TestError::Untestable(format!("the temporary cluster did not start:\n{log}")));
             }
-            Ok(cluster.status().ok().filter(StatusReport::is_ready))
+            Ok(fetch_status(&directory.layout).ok().filter(StatusReport::is_ready))
         })?;
-        Ok(cluster)
+        let endpoints = endpoints(&status, user.and_then(|user| fixture.setup.passwords.get_key_value(user)));
+        let instances = status.instances.iter().map(|instance| instance.name.clone()).collect();
+        Ok(TemporaryCluster { directory, status, instances, endpoints })
+    }
+}
+
+fn address(port: u16) -> Address {
+    Address { host: loopback(port).ip().to_string(), port }
+}
+
+/// The program connects as the administrator, unless `account` has a name and a password.
+fn endpoints(status: &StatusReport, account: Option<(&String, &String)>) -> Endpoints {
+    let (user, password) = account.unwrap_or((&status.credentials.user, &status.credentials.password));
+    Endpoints {
+        user: user.clone(),
+        password: password.clone(),
+        database: status.credentials.database.clone(),
+        writers: match &status.cluster {
+            Some(endpoint) => vec![address(endpoint.port)],
+            None => status.instances.iter().map(|instance| address(instance.port)).collect(),
+        },
+        reader: status.reader.as_ref().map(|endpoint| address(endpoint.port)),
+    }
+}
+
+impl Platform for TemporaryClusters<'_> {
+    fn mode(&self) -> ClusterMode {
+        self.mode
+    }
+    fn is_temporary(&self) -> bool {
+        true
+    }
+    fn can_take_down(&self) -> bool {
+        true
+    }
+    fn failover_delay(&self) -> Duration {
+        let parameters = self.fixture.manifest(self.mode).spec.realism.unwrap_or_default().parameters();
+        let stale = parameters.get("borealis_stale_endpoint_seconds").and_then(|text| text.parse().ok());
+        max_failover_delay(&parameters) + Duration::from_secs(stale.unwrap_or(0))
+    }
+    fn open(&self) -> Result<Box<dyn Cluster + '_>, TestError> {
+        Ok(Box::new(self.start(Some(&self.snapshot()), self.user)?))
+    }
+}
+
+/// Dropping it ends the cluster's processes, and deletes its data.
+struct ClusterDirectory<'a> {
+    processes: &'a Processes,
+    supervisor: u32,
+    layout: DataDir,
+    _dir: TempDir,
+}
+
+impl Drop for ClusterDirectory<'_> {
+    fn drop(&mut self) {
+        self.processes.end_cluster(self.supervisor, self.layout.root());
+    }
+}
+
+struct TemporaryCluster<'a> {
+    directory: ClusterDirectory<'a>,
+    /// As of the start.
+    status: StatusReport,
+    instances: Vec<String>,
+    endpoints: Endpoints,
+}
+
+impl TemporaryCluster<'_> {
+    fn writer(&self) -> SocketAddr {
+        let writer = self.status.instances.iter().find(|one| one.role == Role::Writer);
+        loopback(writer.expect("a ready cluster has a writer").port)
     }
 
-    pub(super) fn trace_file(&self) -> PathBuf {
-        self.dir.path().join("trace.jsonl")
+    fn request(&self, action: ProcessAction, instance: &str) -> Result<(), TestError> {
+        let request = ControlRequest::Process(action, instance.to_owned());
+        send_request(&self.directory.layout, &request).map(drop).map_err(TestError::platform)
     }
+}
 
-    pub(super) fn status(&self) -> Result<StatusReport, TestError> {
-        fetch_status(&self.layout).map_err(TestError::playground)
+impl Cluster for TemporaryCluster<'_> {
+    fn instances(&self) -> &[String] {
+        &self.instances
     }
-
-    /// Returns the address of the named instance, or else of a writer, and the administrator's login.
-    pub(super) fn locate(&self, name: Option<&str>) -> Result<(SocketAddr, Credentials), TestError> {
-        let status = self.status()?;
-        let instance = status
-            .ready_instances()
-            .find(|one| name.map_or(one.role == Role::Writer, |name| one.name == name));
-        let instance =
-            instance.ok_or_else(|| TestError::Untestable("the temporary cluster has no writer".into()))?;
-        Ok((loopback(instance.port), status.credentials))
+    fn endpoints(&self) -> &Endpoints {
+        &self.endpoints
     }
-
-    /// Connects as [`Self::locate`] describes, and waits for a failover that is in progress.
-    pub(super) fn connect(&self, name: Option<&str>) -> Result<Conn, TestError> {
-        let began = Instant::now();
-        self.processes.wait_for(|| {
-            match self
-                .locate(name)
-                .and_then(|(address, login)| Ok(connect_without_sql_mode(address, &login)?))
-            {
-                Err(_) if began.elapsed() < READY_TIMEOUT => Ok(None),
-                result => result.map(Some),
-            }
-        })
+    fn connect(&self, instance: &str) -> Result<Conn, SqlError> {
+        let (login, found) =
+            (&self.status.credentials, self.status.instances.iter().find(|one| one.name == instance));
+        let port = found.expect("the test names only these instances").port;
+        node_app_test::connect(&address(port), TlsPolicy::Required, &login.user, &login.password)
     }
-
-    /// Tells a program how to connect, as the administrator unless `account` has a name and a password.
-    pub(super) fn set_environment(
-        &self,
-        command: &mut Command,
-        account: Option<(&String, &String)>,
-    ) -> Result<(), TestError> {
-        let status = self.status()?;
-        let Credentials { user, password, database } = &status.credentials;
-        let (user, password) = account.unwrap_or((user, password));
-        let writers = match &status.cluster {
-            Some(endpoint) => vec![endpoint.port],
-            None => status.instances.iter().map(|instance| instance.port).collect(),
-        };
-        let reader = status.reader.as_ref().map_or(writers[0], |endpoint| endpoint.port);
-        let encoded =
-            form_urlencoded::byte_serialize(password.as_bytes()).collect::<String>().replace('+', "%20");
-        let url = |port: &u16| format!("mysql://{user}:{encoded}@127.0.0.1:{port}/{database}");
-        command.env(DATA_DIR_VARIABLE, self.layout.root()).envs([
-            ("DATABASE_URL", url(&writers[0])),
-            ("DATABASE_READER_URL", url(&reader)),
-            ("DATABASE_WRITER_URLS", writers.iter().map(url).collect::<Vec<_>>().join(",")),
-            ("MYSQL_HOST", "127.0.0.1".to_owned()),
-            ("MYSQL_TCP_PORT", writers[0].to_string()),
-            ("MYSQL_USER", user.clone()),
-            ("MYSQL_PWD", password.clone()),
-            ("MYSQL_DATABASE", database.clone()),
-        ]);
-        Ok(())
+    fn spawn(&self, mut command: Command, output: File) -> io::Result<Child> {
+        command.env(DATA_DIR_VARIABLE, self.directory.layout.root());
+        process::spawn_in_session(command, output)
+    }
+    fn end_daemons(&self) {
+        self.directory.processes.end_programs(self.directory.supervisor, self.directory.layout.root());
+    }
+    fn take_down(&self, instance: &str) -> Result<(), TestError> {
+        self.request(ProcessAction::Kill, instance)
+    }
+    fn bring_back(&self, instance: &str) -> Result<(), TestError> {
+        self.request(ProcessAction::Start, instance)
     }
 }

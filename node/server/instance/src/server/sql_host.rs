@@ -139,6 +139,8 @@ impl SessionHost for InstanceSqlHost {
             }
             // These faults reach the instances as catalog rows.
             InjectedFault::Replicas(_) | InjectedFault::Rule(_) => Ok(()),
+            // The session handles it.
+            InjectedFault::Trace(_) => Ok(()),
         }
     }
     fn step_down(&self) {
@@ -180,6 +182,9 @@ impl SessionHost for InstanceSqlHost {
     }
     fn on_global_variable_set(&self, variables: &GlobalVariables) {
         self.volume.set_simulated_delays(&SimulatedDelays::from_variables(variables));
+    }
+    fn set_test_replica_lag(&self, variables: &GlobalVariables, lag: Duration) {
+        self.volume.set_simulated_delays(&SimulatedDelays::from_variables(variables).with_min_lag(lag));
     }
     fn binary_log_request(&self, _variables: &GlobalVariables) -> SqlResult<Option<bool>> {
         self.settings.binary_log_request()

@@ -311,6 +311,16 @@ impl DmlExecutor<'_> {
             }
             let writer = self.row_writer(table);
             let ordinal = table.auto_increment_column().unwrap_or(0);
+            // A test changes the IDs to learn which values derive from them. Small types have none to spare.
+            let skipped = self.engine.context.instance.faults.tracer.take_skipped_ids(table.id);
+            if skipped > 0 {
+                let is_small = matches!(column.ty, ColumnType::Int { kind, .. } if kind.range(false).1 < i128::from(u16::MAX));
+                let last = writer.largest_auto_increment(ordinal)?;
+                self.store.advance_auto_increment(
+                    table.id,
+                    last.saturating_add(if is_small { 1 } else { skipped }),
+                );
+            }
             let count = state.next_reservation_size();
             let at_least = state.explicit;
             let mut last_used =

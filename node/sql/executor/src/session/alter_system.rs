@@ -31,6 +31,7 @@ impl Session {
                 self.add_fault_rule(rule).map(|()| rule.event == FaultEvent::Read)?
             }
             InjectedFault::End => self.end_simulation(sink)?,
+            InjectedFault::Trace(command) => self.execute_trace_command(command, sink).map(|()| false)?,
         };
         let host = &self.context.instance.host;
         if affects_other_instances || host.multi_master() && matches!(fault, InjectedFault::Rule(_)) {

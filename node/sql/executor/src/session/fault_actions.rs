@@ -4,9 +4,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use node_fault_rules::rules::StoredRule;
-use node_fault_rules::trace::TraceEvent;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::faults::{FaultAction, FaultTiming, InjectedFault};
+use node_sql_types::faults::{FaultAction, FaultRule, FaultTiming, InjectedFault};
 
 use super::Session;
 
@@ -18,19 +17,27 @@ fn aborted_by_restart() -> SqlError {
 }
 
 impl Session {
-    pub(super) fn simulate_fault(&mut self, stored: &StoredRule) -> SqlResult<()> {
-        let (instance, rule) = (self.context.instance.clone(), &stored.rule);
-        tracing::info!(%rule, connection = self.cluster_wide_id().1, "a fault rule fires");
+    pub(super) fn apply_rule(&mut self, stored: &StoredRule) -> SqlResult<()> {
+        tracing::info!(rule = %stored.rule, connection = self.cluster_wide_id().1, "a fault rule fires");
+        if stored.rule.action != FaultAction::Hang {
+            return self.simulate_fault(&stored.rule);
+        }
+        match self.hang(stored) {
+            // The statement has already taken effect, so KILL QUERY only releases its reply.
+            Err(_) if stored.rule.timing == FaultTiming::After => Ok(()),
+            result => result.map_err(|error| self.abort_statement(error)),
+        }
+    }
+
+    /// Simulates any action except HANG, whose end the caller must decide.
+    pub(super) fn simulate_fault(&mut self, rule: &FaultRule) -> SqlResult<()> {
+        let instance = self.context.instance.clone();
         match rule.action {
             FaultAction::Error(code) => {
                 rule.error(code).map_or(Ok(()), |error| Err(self.abort_statement(error)))
             }
             FaultAction::Disconnect => Err(self.disconnect()),
-            FaultAction::Hang => match self.hang(stored) {
-                // The statement has already taken effect, so KILL QUERY only releases its reply.
-                Err(_) if rule.timing == FaultTiming::After => Ok(()),
-                result => result.map_err(|error| self.abort_statement(error)),
-            },
+            FaultAction::Hang => Ok(()),
             FaultAction::Failover => {
                 instance.host.step_down();
                 Err(self.disconnect())
@@ -45,7 +52,7 @@ impl Session {
     }
 
     /// Rolls back at once, and interrupts the statement so that no handler of a stored program continues it.
-    fn disconnect(&mut self) -> SqlError {
+    pub(super) fn disconnect(&mut self) -> SqlError {
         self.detach_xa_branch();
         self.reset_transaction();
         self.faults.is_disconnecting = true;
@@ -56,18 +63,12 @@ impl Session {
     /// Waits until the rule ends, even if the client has left. Its connection is then free for another client.
     fn hang(&self, stored: &StoredRule) -> SqlResult<()> {
         let (host, connection) = (&self.context.instance.host, self.cluster_wide_id().1);
-        let mut is_abandoned = false;
         while !stored.has_expired()
             && self.fault_rule_store().read()?.rules.iter().any(|it| it.id == stored.id)
         {
-            let is_killed = self.interrupt.kill.wait(HANG_POLL_INTERVAL);
-            let has_left = host.has_client_left(connection);
-            if has_left {
+            self.interrupt.kill.wait(HANG_POLL_INTERVAL);
+            if host.has_client_left(connection) {
                 host.release_connection(connection);
-            }
-            if !is_abandoned && (is_killed || has_left) {
-                is_abandoned = true;
-                self.trace(|| TraceEvent::HangAbandoned);
             }
             self.interrupt.kill.check()?;
         }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use node_fault_rules::rules::{StoredRule, normalized_statement};
-use node_fault_rules::trace::{self, TraceEvent, TracedWrite};
+use node_fault_rules::trace::{ResumeAction, TraceEvent, TracedStatement, Verb, source_comment};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::plan::Statement;
@@ -30,8 +30,11 @@ pub(super) struct SessionFaults {
     rules: Vec<StoredRule>,
     catalog_version: Option<u64>,
     statement: String,
+    comment: Option<String>,
+    /// Whether a trace has seen a statement of the open transaction.
+    pub(super) has_traced_transaction: bool,
     /// The open transaction's distinct writes.
-    pub(super) writes: Vec<TracedWrite>,
+    pub(super) writes: Vec<TracedStatement>,
     /// Set for the server's own retry of a statement or of its commit, which must not match again.
     is_statement_retry: bool,
     pub(super) is_commit_retry: bool,
@@ -58,13 +61,15 @@ impl SessionFaults {
 }
 
 /// Returns whether a statement reads or writes, its verb, and the base tables that it uses in that way.
-fn classify(statement: &Statement) -> Option<(FaultEvent, &'static str, Vec<TableName>)> {
-    let (event, verb) = match statement {
-        Statement::Insert(_) => (FaultEvent::Write, "INSERT"),
-        Statement::Update(_) => (FaultEvent::Write, "UPDATE"),
-        Statement::Delete(_) => (FaultEvent::Write, "DELETE"),
-        _ => (FaultEvent::Read, "SELECT"),
+fn classify(statement: &Statement) -> Option<(FaultEvent, Verb, Vec<TableName>)> {
+    let verb = match statement {
+        Statement::Insert(_) => Verb::Insert,
+        Statement::Update(_) => Verb::Update,
+        Statement::Delete(_) => Verb::Delete,
+        Statement::Query(query) | Statement::SelectInto(query, _) if query.locking => Verb::LockingSelect,
+        _ => Verb::Select,
     };
+    let event = if verb.is_write() { FaultEvent::Write } else { FaultEvent::Read };
     let mut tables: Vec<TableName> = statement
         .used_tables()
         .into_iter()
@@ -105,12 +110,13 @@ impl Session {
                 self.fault_rule_store().read()?.rules.iter().filter(applies).cloned().collect();
             (self.faults.catalog_version, self.faults.is_observed) = (Some(self.catalog_at_plan), true);
         }
-        if self.faults.is_observed {
+        if self.faults.is_observed || self.is_traced() {
             self.faults.rules.retain(StoredRule::is_active);
-            self.faults.is_observed = !self.faults.rules.is_empty() || trace::is_enabled();
+            self.faults.is_observed = !self.faults.rules.is_empty() || self.is_traced();
         }
         if self.faults.is_observed {
             self.faults.statement = normalized_statement(&self.statement_digest(sql).text);
+            self.faults.comment = source_comment(sql);
         }
         Ok(())
     }
@@ -126,12 +132,6 @@ impl Session {
         }
     }
 
-    pub(super) fn trace(&self, event: impl FnOnce() -> TraceEvent) {
-        if trace::is_enabled() {
-            trace::append(self.context.instance.host.server_id(), self.cluster_wide_id().1, event());
-        }
-    }
-
     /// Runs a statement between the rules that precede and follow it.
     pub(super) fn with_statement_faults<T>(
         &mut self,
@@ -144,24 +144,21 @@ impl Session {
         let Some((event, verb, tables)) = classified else { return run(self) };
         let matching = self.matching_rules(event, &tables, &[&self.faults.statement]);
         let is_retry = std::mem::take(&mut self.faults.is_statement_retry);
-        if event == FaultEvent::Write {
-            let write =
-                TracedWrite { statement: self.faults.statement.clone(), verb: verb.to_owned(), tables };
-            if !is_retry {
-                self.trace(|| TraceEvent::Write(write.clone()));
-            }
-            if !self.faults.writes.contains(&write) && self.faults.writes.len() < WRITES_MAX {
-                self.faults.writes.push(write);
-            }
-        } else if !self.store.is_writable() {
-            self.trace(|| TraceEvent::ReplicaRead(tables));
+        let (text, follows_write) = (self.faults.statement.clone(), !self.faults.writes.is_empty());
+        let statement = TracedStatement { text: text.clone(), verb, tables };
+        let writes = &mut self.faults.writes;
+        if verb.is_write() && !writes.contains(&statement) && writes.len() < WRITES_MAX {
+            writes.push(statement.clone());
         }
         if !is_retry {
-            self.fire(&matching, FaultTiming::Before, None)?;
+            let (on_replica, comment) = (!self.store.is_writable(), self.faults.comment.clone());
+            let event = TraceEvent::Statement { statement, follows_write, on_replica, comment };
+            self.trace_breakpoint(event, FaultTiming::Before, &[&text])?;
+            self.fire(&matching, FaultTiming::Before)?;
         }
         let result =
             run(self).inspect_err(|error| self.faults.is_statement_retry = error.retry_reason().is_some())?;
-        self.fire(&matching, FaultTiming::After, None).map(|()| result)
+        self.fire(&matching, FaultTiming::After).map(|()| result)
     }
 
     /// Commits a transaction that has writes, between the rules that precede and follow the commit.
@@ -171,20 +168,25 @@ impl Session {
     ) -> SqlResult<()> {
         let writes = self.faults.writes.clone();
         let changed = self.changed_tables(&writes).inspect_err(|_| self.reset_transaction())?;
-        let statements: Vec<&String> = writes.iter().map(|write| &write.statement).collect();
+        let statements: Vec<&String> = writes.iter().map(|write| &write.text).collect();
         let matching = self.matching_rules(FaultEvent::Commit, &changed, &statements);
         if !std::mem::take(&mut self.faults.is_commit_retry) {
-            self.fire(&matching, FaultTiming::Before, None).inspect_err(|_| self.reset_transaction())?;
+            let action = self.trace_breakpoint(TraceEvent::Commit, FaultTiming::Before, &statements);
+            if action.inspect_err(|_| self.reset_transaction())? == ResumeAction::DiscardCommit {
+                self.reset_transaction();
+                return Ok(());
+            }
+            self.fire(&matching, FaultTiming::Before).inspect_err(|_| self.reset_transaction())?;
         }
         let is_autocommit = !self.keeps_transaction_open();
         commit(self)
             .inspect_err(|error| self.faults.is_commit_retry = is_autocommit && error.is_conflict())?;
-        self.trace(|| TraceEvent::Commit { writes: writes.clone(), changed });
-        self.fire(&matching, FaultTiming::After, Some(&writes))
+        self.trace_breakpoint(TraceEvent::Committed(changed), FaultTiming::After, &statements)?;
+        self.fire(&matching, FaultTiming::After)
     }
 
     /// Returns the tables that the transaction has changed, among those of `writes` and of the rules.
-    fn changed_tables(&self, writes: &[TracedWrite]) -> SqlResult<Vec<TableName>> {
+    fn changed_tables(&self, writes: &[TracedStatement]) -> SqlResult<Vec<TableName>> {
         let (view, mut changed) = (self.schema_view().without_temporary_tables(), Vec::new());
         let of_rules = self.faults.rules.iter().flat_map(|stored| &stored.rule.table);
         for name in writes.iter().flat_map(|write| &write.tables).chain(of_rules) {
@@ -219,19 +221,11 @@ impl Session {
     }
 
     /// Counts a match of each rule in turn, until one makes the statement fail.
-    fn fire(
-        &mut self,
-        matching: &[StoredRule],
-        timing: FaultTiming,
-        committed: Option<&[TracedWrite]>,
-    ) -> SqlResult<()> {
+    fn fire(&mut self, matching: &[StoredRule], timing: FaultTiming) -> SqlResult<()> {
         for stored in matching.iter().filter(|stored| stored.rule.timing == timing) {
             match self.count_match(stored) {
                 Ok(false) => {}
-                Ok(true) => {
-                    self.trace(|| TraceEvent::Fault(committed.unwrap_or(&self.faults.writes).to_vec()));
-                    self.simulate_fault(stored).inspect_err(|_| self.faults.has_failed = true)?;
-                }
+                Ok(true) => self.apply_rule(stored).inspect_err(|_| self.faults.has_failed = true)?,
                 // An error would wrongly tell the client that its statement had no effect.
                 Err(error) => {
                     tracing::warn!(%error, rule = %stored.rule, "a fault rule does not fire, because its hit cannot be recorded")
@@ -293,7 +287,6 @@ impl Session {
                 .faults
                 .user_errors
                 .record_error(&self.context.session.lock().user, error.client_code());
-            self.trace(|| TraceEvent::Error(error.client_code()));
         }
         error
     }

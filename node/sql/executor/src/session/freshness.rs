@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use node_fault_rules::trace;
 use node_sql_catalog::plan::Statement;
 use node_sql_parser::ast::Show;
 use node_sql_types::error::SqlResult;
@@ -42,8 +41,9 @@ impl Session {
     /// Waits for all acknowledged commits and returns true, if the session's consistency level promises them.
     fn catch_up(&self) -> SqlResult<bool> {
         let session = self.context.session.lock();
-        // In `playground test`, a replica lags only in the scenario that asks for it, so that results are repeatable.
-        let hides_lag = trace::is_enabled()
+        // During a test, a replica lags only in the scenario that asks for it, so that results are repeatable.
+        let hides_lag = self.is_traced()
+            && self.tracer().replica_lag().is_zero()
             && session.variables.get("borealis_replica_lag_milliseconds")?.text() == "0"
             && !self.store.is_writable();
         if session.variables.required_read_freshness(self.has_forwarded_write) == ReadFreshness::Local

@@ -79,6 +79,9 @@ impl SessionManager {
             let text = format!("Access denied for user '{user}'@'{client_host}' (using password: YES)");
             SqlError::new(1045, text)
         })?;
+        if self.instance.faults.tracer.is_down_for(user) {
+            return Err(SqlError::new(1053, "Server shutdown in progress"));
+        }
         let (account_name, rules) = (account.name.clone(), account.policy.clone());
         let mut session = self.create_session(connection_id, user, client_host, account)?;
         self.instance.usage.open_connection(&account_name, &rules)?;

@@ -39,12 +39,16 @@ impl Session {
             session.variables.profiling().then(Instant::now)
         };
         self.faults.begin_statement();
-        let mut result = self.follow_restart().and_then(|()| self.run_with_retry(sql, bound, sink));
+        let mut result = self
+            .check_not_down()
+            .and_then(|()| self.follow_restart())
+            .and_then(|()| self.run_with_retry(sql, bound, sink));
         if self.faults.is_disconnecting {
             result = Err(SqlError::disconnect());
         }
         let result =
             result.map_err(|error| self.finalize_error(self.add_expression_to_range_error(error, sql)));
+        self.trace_request_end(result.as_ref().err());
         memory_budget::end_statement();
         if let Some(begun) = profiled.filter(|_| !is_show_profile(sql)) {
             let mut session = self.context.session.lock();

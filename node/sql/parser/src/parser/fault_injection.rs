@@ -34,6 +34,9 @@ impl Parser<'_> {
         if self.skip_word("END SIMULATION") {
             return Ok(InjectedFault::End);
         }
+        if self.skip_word("TRACE") {
+            return self.parse_identifier_or_string().map(InjectedFault::Trace);
+        }
         self.expect_word("SIMULATE")?;
         if !matches!(self.peek(), TokenKind::Int(_) | TokenKind::Decimal(_)) {
             return self.parse_fault_rule().map(InjectedFault::Rule);

@@ -1,0 +1,6 @@
+CREATE TABLE bookings (
+  id BIGINT AUTO_INCREMENT PRIMARY KEY,
+  room INT NOT NULL,
+  guest VARCHAR(20) NOT NULL,
+  KEY (room)
+);

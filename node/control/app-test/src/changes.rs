@@ -1,0 +1,160 @@
+//! The rows that a run has inserted, updated and deleted.
+
+use std::collections::{BTreeMap, HashMap};
+
+use node_sql_types::schema::TableName;
+
+use crate::data::{Column, Table, Tables};
+
+const VALUE_SHOWN_MAX: usize = 40;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Change {
+    Inserted,
+    Updated,
+    Deleted,
+}
+
+impl Change {
+    pub(crate) const ALL: [Self; 3] = [Self::Inserted, Self::Updated, Self::Deleted];
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cell {
+    Null,
+    /// An update has left this column alone. Primary keys always have their value.
+    Unchanged,
+    Value(String),
+}
+
+pub(crate) type Row = Vec<Cell>;
+
+#[derive(Clone)]
+pub(crate) struct TableChanges {
+    pub(crate) columns: Vec<Column>,
+    /// By [`Change`].
+    pub(crate) rows: [Vec<Row>; 3],
+    /// The number of rows and each column's sum before the run.
+    pub(crate) initial_rows: usize,
+    pub(crate) initial_sums: Vec<f64>,
+    pub(crate) added_sums: Vec<f64>,
+}
+
+/// Has every table that exists after the run.
+#[derive(Clone, Default)]
+pub(crate) struct Changes(pub(crate) BTreeMap<TableName, TableChanges>);
+
+type StoredRow = Vec<Option<String>>;
+
+fn number(value: &Option<String>) -> f64 {
+    value.as_ref().and_then(|text| text.parse().ok()).unwrap_or(0.0)
+}
+
+/// Hides the rounding errors of binary floating point.
+pub(crate) fn round(number: f64) -> f64 {
+    (number * 1e6).round() / 1e6 + 0.0
+}
+
+fn to_cell(value: &Option<String>) -> Cell {
+    value.clone().map_or(Cell::Null, Cell::Value)
+}
+
+impl Changes {
+    /// With `is_relative`, an updated number appears as its difference, because the runs start from different data.
+    pub(crate) fn between(before: &Tables, after: &Tables, is_relative: bool) -> Self {
+        let compare = |(name, table): (&TableName, &Table)| {
+            let old = before.get(name).filter(|old| old.columns == table.columns);
+            (name.clone(), TableChanges::between(old.map_or(&[], |old| &old.rows), table, is_relative))
+        };
+        Self(after.iter().map(compare).collect())
+    }
+
+    pub(crate) fn describe(&self) -> Vec<String> {
+        let groups = self.0.iter().flat_map(|table| Change::ALL.map(|change| (table, change)));
+        let rows = groups.flat_map(|((name, table), change)| {
+            table.rows(change).iter().map(move |row| table.describe_row(name, change, row))
+        });
+        rows.collect()
+    }
+}
+
+impl TableChanges {
+    fn between(before: &[StoredRow], Table { columns, rows: after }: &Table, is_relative: bool) -> Self {
+        let has_key = columns.iter().any(|column| column.is_primary);
+        let key = |row: &'_ StoredRow| -> StoredRow {
+            row.iter()
+                .zip(columns)
+                .filter(|(_, column)| column.is_primary || !has_key)
+                .map(|(value, _)| value.clone())
+                .collect()
+        };
+        let mut old_rows = HashMap::<StoredRow, Vec<&StoredRow>>::new();
+        before.iter().for_each(|row| old_rows.entry(key(row)).or_default().push(row));
+        let (mut rows, mut added_sums) = (<[Vec<Row>; 3]>::default(), vec![0.0; columns.len()]);
+        let mut add = |row: &StoredRow, sign: f64| {
+            added_sums.iter_mut().zip(row).for_each(|(sum, value)| *sum += sign * number(value));
+        };
+        let updated_cell = |(column, (old, new)): (&Column, (&Option<String>, &Option<String>))| match new {
+            _ if column.is_primary => to_cell(new),
+            _ if old == new => Cell::Unchanged,
+            Some(_) if is_relative && column.is_number() => {
+                Cell::Value(format!("{:+}", round(number(new) - number(old))))
+            }
+            _ => to_cell(new),
+        };
+        for new in after {
+            match old_rows.get_mut(&key(new)).and_then(Vec::pop) {
+                Some(old) if old == new => continue,
+                Some(old) => {
+                    add(old, -1.0);
+                    rows[Change::Updated as usize]
+                        .push(columns.iter().zip(old.iter().zip(new)).map(updated_cell).collect());
+                }
+                None => rows[Change::Inserted as usize].push(new.iter().map(to_cell).collect()),
+            }
+            add(new, 1.0);
+        }
+        for old in old_rows.into_values().flatten() {
+            add(old, -1.0);
+            rows[Change::Deleted as usize].push(old.iter().map(to_cell).collect());
+        }
+        rows[Change::Deleted as usize].sort();
+        let initial_sum = |index: usize| before.iter().map(|row| number(&row[index])).sum();
+        Self {
+            columns: columns.clone(),
+            rows,
+            initial_rows: before.len(),
+            initial_sums: (0..columns.len()).map(initial_sum).collect(),
+            added_sums: added_sums.into_iter().map(round).collect(),
+        }
+    }
+
+    pub(crate) fn rows(&self, change: Change) -> &[Row] {
+        &self.rows[change as usize]
+    }
+
+    pub(crate) fn added_rows(&self) -> isize {
+        self.rows(Change::Inserted).len().cast_signed() - self.rows(Change::Deleted).len().cast_signed()
+    }
+
+    /// Returns a line such as `updated orders (id=1, status='paid')`.
+    pub(crate) fn describe_row(&self, name: &TableName, change: Change, row: &Row) -> String {
+        let describe = |(column, cell): (&Column, &Cell)| match cell {
+            Cell::Unchanged => None,
+            Cell::Null => Some(format!("{}=NULL", column.name)),
+            Cell::Value(text) if column.is_number() => Some(format!("{}={text}", column.name)),
+            Cell::Value(text) => {
+                let start: String = text.chars().take(VALUE_SHOWN_MAX).collect();
+                let rest = if start.len() < text.len() { "…" } else { "" };
+                Some(format!("{}='{}{rest}'", column.name, start.replace(char::is_control, " ")))
+            }
+        };
+        let cells: Vec<String> = self.columns.iter().zip(row).filter_map(describe).collect();
+        format!(
+            "{} {} ({})",
+            ["inserted", "updated", "deleted"][change as usize],
+            name.table,
+            cells.join(", ")
+        )
+    }
+}

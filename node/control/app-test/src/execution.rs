@@ -1,0 +1,445 @@
+//! Runs programs on a cluster, follows their statements, and injects one fault or race.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use node_fault_rules::trace::{ResumeAction, TraceEvent, TraceSettings};
+use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, FaultTiming};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tempfile::NamedTempFile;
+
+use crate::links::{Links, with_links};
+use crate::runner::{Action, Exit, Injection, Invocation, Program, RunPlan, Runner};
+use crate::scheduler::{BLOCKED_TIME, Schedule, Scheduler};
+use crate::trace::{Position, SessionId, Step, StepBuilder, Trace};
+use crate::{Cluster, TestError};
+
+const TICK: Duration = Duration::from_millis(5);
+const OUTPUT_LINES: usize = 20;
+const OUTPUT_BYTES_MAX: u64 = 64 * 1024;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long a test without a command watches the traffic, and how long it waits for the place of its fault.
+const WATCH_TIMES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(15)];
+/// After the command, an application may finish its work in the background. It is done once it is quiet for the first
+/// time, or after the second.
+const SETTLE_TIMES: [Duration; 2] = [Duration::from_millis(150), Duration::from_secs(2)];
+/// How long a commit waits for a replica that is being added.
+const REPLICA_START_TIME: Duration = Duration::from_secs(2);
+
+pub(crate) struct Execution {
+    /// In the order in which the programs started. A retry replaces its program's entry.
+    pub(crate) exits: Vec<Exit>,
+    pub(crate) duration: Duration,
+    pub(crate) output: NamedTempFile,
+    pub(crate) trace: Trace,
+    /// How many steps the trace had when the second program started.
+    pub(crate) steps_of_first_program: usize,
+    pub(crate) schedule: Schedule,
+    pub(crate) instances: Vec<String>,
+}
+
+impl Execution {
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.exits.iter().all(|exit| *exit == Exit::Success)
+    }
+
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.exits.contains(&Exit::Timeout)
+    }
+
+    pub(crate) fn describe_exit(&self) -> String {
+        match self.exits.iter().find(|exit| **exit != Exit::Success) {
+            None | Some(Exit::Success) => "exited with 0".to_owned(),
+            Some(Exit::Failure(text)) => text.clone(),
+            Some(Exit::Timeout) => format!("was still running after {} s", self.duration.as_secs()),
+        }
+    }
+
+    pub(crate) fn last_output(&self) -> Vec<String> {
+        let mut bytes = Vec::new();
+        // Missing output changes no verdict.
+        _ = self.output.reopen().and_then(|mut file| {
+            file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
+            file.read_to_end(&mut bytes)
+        });
+        let text = String::from_utf8_lossy(&bytes);
+        let lines: Vec<&str> = text.lines().collect();
+        lines[lines.len().saturating_sub(OUTPUT_LINES)..].iter().map(|line| (*line).to_owned()).collect()
+    }
+
+    pub(crate) fn require_success(&self, subject: &str) -> Result<(), TestError> {
+        if self.has_succeeded() {
+            return Ok(());
+        }
+        let hint = match self.has_timed_out() {
+            true => ". It must exit when its work is done; if it needs longer, raise --timeout",
+            false => "",
+        };
+        let output: String = self.last_output().iter().map(|line| format!("\n  {line}")).collect();
+        Err(TestError::Untestable(format!("{subject} {}{hint}{output}", self.describe_exit())))
+    }
+
+    /// Returns whether the client has given up the statement that the fault has held.
+    pub(crate) fn is_fault_abandoned(&self) -> bool {
+        let session = self.trace.fault_step().map(|step| step.session);
+        self.trace
+            .steps
+            .iter()
+            .any(|step| Some(step.session) == session && matches!(step.event, TraceEvent::Abandoned))
+    }
+}
+
+/// A program's process. Dropping it kills its process group.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        _ = self.0.wait();
+    }
+}
+
+impl Process {
+    fn exit(&mut self) -> Result<Option<Exit>, TestError> {
+        Ok(self.0.try_wait()?.map(|status| match status.code() {
+            Some(0) => Exit::Success,
+            Some(code) => Exit::Failure(format!("exited with {code}")),
+            None => Exit::Failure(format!("ended with {status}")),
+        }))
+    }
+}
+
+struct Supervisor<'a, 'l> {
+    runner: &'a Runner<'a>,
+    cluster: &'a dyn Cluster,
+    plan: &'a RunPlan<'a>,
+    links: &'a mut Links<'l>,
+    builder: &'a mut StepBuilder,
+    /// The instances to bring back after the run.
+    down: &'a mut Vec<usize>,
+    output: &'a NamedTempFile,
+    trace: Trace,
+    steps_of_first_program: usize,
+    scheduler: Option<Scheduler>,
+    /// How often the program has reached the injection's place.
+    visits: usize,
+    /// The step that the injection holds, and since when.
+    held: Option<(Step, Instant)>,
+    rival: Option<Process>,
+    /// The statement of another session that has been running for longest while a step is held.
+    running: Option<(SessionId, Instant)>,
+    last_event: Instant,
+    deadline: Instant,
+}
+
+pub(crate) fn execute(
+    runner: &Runner<'_>,
+    cluster: &dyn Cluster,
+    plan: &RunPlan<'_>,
+) -> Result<Execution, TestError> {
+    let output = NamedTempFile::with_prefix("borealis-test-output-")?;
+    let settings = TraceSettings {
+        user: runner.traced_user.clone(),
+        holds_all: plan.order.is_some(),
+        breakpoint: plan.injection.as_ref().and_then(|injection| injection.place.breakpoint()),
+        replica_lag: plan.replica_lag,
+        is_down: false,
+        skipped_ids: plan.skipped_ids,
+    };
+    let (mut builder, mut down) = (StepBuilder::default(), Vec::new());
+    let result = with_links(cluster, &settings, runner.interruption, |links| {
+        let began = Instant::now();
+        let mut supervisor = Supervisor {
+            runner,
+            cluster,
+            plan,
+            links,
+            builder: &mut builder,
+            down: &mut down,
+            output: &output,
+            trace: Trace::default(),
+            steps_of_first_program: usize::MAX,
+            scheduler: plan.order.map(|order| Scheduler::new(order, plan.threads, plan.preemption.clone())),
+            visits: 0,
+            held: None,
+            rival: None,
+            running: None,
+            last_event: began,
+            deadline: began + plan.timeout,
+        };
+        let exits = supervisor.run()?;
+        Ok((
+            exits,
+            began.elapsed(),
+            supervisor.trace,
+            supervisor.steps_of_first_program,
+            supervisor.scheduler,
+        ))
+    });
+    cluster.end_daemons();
+    let down = down.iter().filter(|_| !runner.platform.is_temporary());
+    let restored =
+        down.map(|instance| cluster.bring_back(&cluster.instances()[*instance])).fold(Ok(()), Result::and);
+    let ((exits, duration, mut trace, steps_of_first_program, scheduler), rest) = result?;
+    rest.into_iter().for_each(|(instance, record)| _ = trace.push(builder.build(instance, record)));
+    let schedule = scheduler.map(|scheduler| scheduler.schedule).unwrap_or_default();
+    if !schedule.preempted.is_empty() && plan.injection.is_none() {
+        let is_preempted =
+            |step: &Step| step.hold.is_some_and(|hold| schedule.preempted.contains(&(step.session, hold)));
+        trace.fault = trace.steps.iter().position(is_preempted);
+    }
+    restored.map(|()| Execution {
+        exits,
+        duration,
+        output,
+        trace,
+        steps_of_first_program,
+        schedule,
+        instances: cluster.instances().to_vec(),
+    })
+}
+
+impl<'a> Supervisor<'a, '_> {
+    fn run(&mut self) -> Result<Vec<Exit>, TestError> {
+        if matches!(self.action(), Some(Action::AddReplicas)) {
+            self.links.replicas().into_iter().try_for_each(|replica| self.take_down(replica))?;
+        }
+        let mut exits = Vec::new();
+        for program in &self.plan.programs {
+            if !exits.is_empty() {
+                self.wait_until_quiet()?;
+                self.steps_of_first_program = self.trace.steps.len();
+            }
+            let process = self.spawn(program)?;
+            exits.push(self.complete(program, process)?);
+        }
+        if let (Some(process), Some(Action::Race { rival, .. })) = (self.rival.take(), self.action()) {
+            exits.push(self.complete(rival, Some(process))?);
+        }
+        if !self.runner.platform.is_temporary() {
+            self.wait_for_application()?;
+        }
+        Ok(exits)
+    }
+
+    fn action(&self) -> Option<&'a Action<'a>> {
+        self.plan.injection.as_ref().map(|injection| &injection.action)
+    }
+
+    fn spawn(&self, program: &Program) -> Result<Option<Process>, TestError> {
+        let words = match &program.invocation {
+            Invocation::Command(words) => words.clone(),
+            Invocation::Shell(script) => vec!["sh".into(), "-c".into(), script.into()],
+            Invocation::ExistingTraffic => return Ok(None),
+        };
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).stdin(Stdio::null());
+        let writer = if self.plan.has_one_writer { 0 } else { program.writer };
+        self.cluster.endpoints().set_environment(&mut command, writer, self.plan.has_one_writer);
+        let child = self.cluster.spawn(command, File::options().append(true).open(self.output.path())?);
+        Ok(Some(Process(child.map_err(TestError::file("run", Path::new(&words[0])))?)))
+    }
+
+    /// Waits for a program that has started, and runs it again if it fails and the plan has retries.
+    fn complete(&mut self, program: &Program, process: Option<Process>) -> Result<Exit, TestError> {
+        let mut exit = self.wait_for_exit(process)?;
+        for _ in 0..self.plan.retries {
+            if matches!(exit, Exit::Failure(_)) {
+                if self.rival.is_none() {
+                    self.cluster.end_daemons();
+                }
+                let end = Instant::now() + RETRY_DELAY;
+                self.deadline = end + self.plan.timeout;
+                self.follow_until(|_| Ok(Instant::now() >= end))?;
+                exit = self.wait_for_exit(self.spawn(program)?)?;
+            }
+        }
+        Ok(exit)
+    }
+
+    fn wait_for_exit(&mut self, mut process: Option<Process>) -> Result<Exit, TestError> {
+        let (began, mut exit) = (Instant::now(), None);
+        self.follow_until(|this| {
+            let awaits_fault = this.plan.injection.is_some() && this.trace.fault.is_none();
+            exit = match &mut process {
+                Some(process) => process.exit()?,
+                None => (began.elapsed() >= WATCH_TIMES[usize::from(awaits_fault)]).then_some(Exit::Success),
+            };
+            Ok(exit.is_some())
+        })?;
+        Ok(exit.unwrap_or(Exit::Timeout))
+    }
+
+    /// Waits for an application that outlives the command.
+    fn wait_for_application(&mut self) -> Result<(), TestError> {
+        let is_watching =
+            self.plan.programs.iter().any(|it| matches!(it.invocation, Invocation::ExistingTraffic));
+        self.deadline = self.deadline.min(Instant::now() + self.plan.recovery_timeout);
+        self.follow_until(|this| {
+            let commit = match this.action() {
+                Some(Action::TakeDown) => this.trace.commit_on_other_instance(),
+                _ => this.trace.commits_after_fault().next(),
+            };
+            Ok(this.held.is_none() && (!is_watching || this.trace.fault.is_none() || commit.is_some()))
+        })?;
+        if is_watching { Ok(()) } else { self.wait_until_quiet() }
+    }
+
+    fn wait_until_quiet(&mut self) -> Result<(), TestError> {
+        let (began, deadline) = (Instant::now(), self.deadline);
+        self.deadline = began + SETTLE_TIMES[1];
+        self.follow_until(|this| Ok(this.last_event.max(began).elapsed() >= SETTLE_TIMES[0]))?;
+        self.deadline = deadline + began.elapsed();
+        Ok(())
+    }
+
+    /// Handles the program's statements until `is_done` or the deadline.
+    fn follow_until(
+        &mut self,
+        mut is_done: impl FnMut(&mut Self) -> Result<bool, TestError>,
+    ) -> Result<(), TestError> {
+        while !is_done(self)? && Instant::now() < self.deadline {
+            self.runner.interruption.check()?;
+            let (began, mut timeout) = (Instant::now(), TICK);
+            while began.elapsed() < 10 * TICK
+                && let Some((instance, record)) = self.links.next(timeout)
+            {
+                let step = self.builder.build(instance, record);
+                self.on_step(step)?;
+                timeout = Duration::ZERO;
+            }
+            while let Some(step) =
+                self.scheduler.as_mut().and_then(|scheduler| scheduler.next(Instant::now()))
+            {
+                self.resume_or_inject(step)?;
+            }
+            self.end_hold()?;
+        }
+        Ok(())
+    }
+
+    fn on_step(&mut self, step: Step) -> Result<(), TestError> {
+        let now = Instant::now();
+        self.last_event = now;
+        match step.event {
+            TraceEvent::Statement { .. } | TraceEvent::Commit => {
+                _ = self.running.get_or_insert((step.session, now))
+            }
+            _ => _ = self.running.take_if(|(session, _)| *session == step.session),
+        }
+        let waits_for_turn = step.hold.is_some() && !step.is_commit();
+        let mut abandoned = match &mut self.scheduler {
+            Some(scheduler) if waits_for_turn => {
+                scheduler.hold(step, now);
+                return Ok(());
+            }
+            scheduler => scheduler.as_mut().and_then(|scheduler| scheduler.observe(&step, now)),
+        };
+        if matches!(step.event, TraceEvent::Abandoned)
+            && let Some((held, _)) = self.held.take_if(|(held, _)| held.session == step.session)
+        {
+            self.deadline = now + self.plan.timeout;
+            abandoned = Some(held);
+        }
+        // As after a failover, the hung transaction and its locks are gone.
+        abandoned.inspect(|held| self.resume(held, disconnect()));
+        self.resume_or_inject(step)
+    }
+
+    fn resume(&mut self, step: &Step, action: ResumeAction) {
+        if let Some(sequence) = step.hold {
+            self.links.resume(step.session.instance, sequence, action);
+        }
+    }
+
+    fn resume_or_inject(&mut self, step: Step) -> Result<(), TestError> {
+        let plan = self.plan;
+        let injection = plan
+            .injection
+            .as_ref()
+            .filter(|it| step.hold.is_some() && step.place.as_ref() == Some(&it.place));
+        self.visits += usize::from(injection.is_some());
+        match injection.filter(|injection| self.visits == injection.ordinal + 1) {
+            Some(injection) => self.inject(injection, step)?,
+            None => {
+                self.resume(&step, ResumeAction::Continue);
+                self.trace.push(step);
+            }
+        }
+        Ok(())
+    }
+
+    fn inject(&mut self, injection: &Injection<'_>, step: Step) -> Result<(), TestError> {
+        let (instance, now) = (step.session.instance, Instant::now());
+        match &injection.action {
+            Action::Simulate(rule) => self.resume(&step, ResumeAction::Simulate(rule.clone())),
+            Action::DiscardCommit => self.resume(&step, ResumeAction::DiscardCommit),
+            Action::TakeDown => {
+                self.take_down(instance)?;
+                if !self.runner.platform.can_take_down() {
+                    self.resume(&step, disconnect());
+                }
+            }
+            Action::Hang => self.deadline = now + self.plan.recovery_timeout,
+            Action::AddReplicas => {
+                self.down
+                    .iter()
+                    .try_for_each(|replica| self.cluster.bring_back(&self.cluster.instances()[*replica]))?;
+            }
+            Action::Race { rival, .. } => {
+                (self.rival, self.running) = (self.spawn(rival)?, None);
+                // The step enters the trace when it is resumed, after the rival's statements.
+                self.held = Some((step, now));
+                return Ok(());
+            }
+        }
+        if matches!(injection.action, Action::Hang | Action::TakeDown) {
+            self.scheduler.iter_mut().for_each(Scheduler::end_turn);
+        }
+        if matches!(injection.action, Action::Hang | Action::AddReplicas) {
+            self.held = Some((step.clone(), now));
+        }
+        self.trace.fault = Some(self.trace.push(step));
+        Ok(())
+    }
+
+    fn take_down(&mut self, instance: usize) -> Result<(), TestError> {
+        if !self.runner.platform.can_take_down() {
+            self.links.configure(instance, |settings| settings.is_down = true);
+            return Ok(());
+        }
+        self.down.push(instance);
+        self.cluster.take_down(&self.cluster.instances()[instance])
+    }
+
+    /// Resumes the held step once the rival has exited or is blocked, or once the replicas have started.
+    fn end_hold(&mut self) -> Result<(), TestError> {
+        let Some(waited) = self.held.as_ref().map(|(_, since)| since.elapsed()) else { return Ok(()) };
+        let is_over = match self.plan.injection.as_ref().map(|injection| &injection.action) {
+            Some(Action::AddReplicas) => {
+                waited > REPLICA_START_TIME
+                    || self.down.iter().all(|replica| self.links.is_attached(*replica))
+            }
+            Some(Action::Race { time, .. }) => {
+                self.rival.as_mut().map_or(Ok(None), Process::exit)?.is_some()
+                    || self.running.is_some_and(|(_, since)| since.elapsed() > 2 * BLOCKED_TIME)
+                    || waited > *time
+            }
+            _ => false,
+        };
+        if let Some((step, _)) = self.held.take_if(|_| is_over) {
+            self.resume(&step, ResumeAction::Continue);
+            if step.place.as_ref().is_some_and(|place| place.point != Position::AfterCommit) {
+                self.trace.fault = Some(self.trace.push(step));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn disconnect() -> ResumeAction {
+    ResumeAction::Simulate(FaultRule::new(FaultAction::Disconnect, FaultTiming::Before, FaultEvent::Commit))
+}

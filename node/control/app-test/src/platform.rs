@@ -1,0 +1,97 @@
+//! What a test needs from the place in which its clusters run.
+
+use std::fs::File;
+use std::io;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use crds::cluster::ClusterMode;
+use mysql::Conn;
+use node_mysql_client::{ConnectionBuilder, TlsPolicy};
+use node_setup::sql::SqlError;
+
+use crate::TestError;
+
+const IO_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub trait Platform: Sync {
+    fn mode(&self) -> ClusterMode;
+    /// Returns whether each run has a new cluster. Otherwise, the application also outlives the runs.
+    fn is_temporary(&self) -> bool;
+    /// Returns whether [`Cluster::take_down`] works.
+    fn can_take_down(&self) -> bool;
+    /// Returns how long a failover may keep a correct program from writing.
+    fn failover_delay(&self) -> Duration;
+    /// Returns the cluster for one run. The calling thread outlives it.
+    fn open(&self) -> Result<Box<dyn Cluster + '_>, TestError>;
+}
+
+pub trait Cluster: Sync {
+    fn instances(&self) -> &[String];
+    fn endpoints(&self) -> &Endpoints;
+    /// Opens an administrator's session with [`connect`].
+    fn connect(&self, instance: &str) -> Result<Conn, SqlError>;
+    /// Starts a program as the leader of a new process group.
+    fn spawn(&self, command: Command, output: File) -> io::Result<Child>;
+    /// Ends the processes that have left the process groups of the programs.
+    fn end_daemons(&self) {}
+    /// Crashes an instance, and keeps it down until [`Self::bring_back`].
+    fn take_down(&self, instance: &str) -> Result<(), TestError>;
+    fn bring_back(&self, instance: &str) -> Result<(), TestError>;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    pub host: String,
+    pub port: u16,
+}
+
+impl std::fmt::Display for Address {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { host, port } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+/// How a program connects. It has no `Debug`, so that the password cannot be logged.
+#[derive(Clone)]
+pub struct Endpoints {
+    pub user: String,
+    pub password: String,
+    pub database: String,
+    /// The cluster endpoint, or every instance of a multi-master cluster. It is never empty.
+    pub writers: Vec<Address>,
+    pub reader: Option<Address>,
+}
+
+impl Endpoints {
+    /// Tells a program to start with this writer. With `is_only_writer`, all its URLs lead there.
+    pub(crate) fn set_environment(&self, command: &mut Command, writer: usize, is_only_writer: bool) {
+        let Self { user, password, database, writers, reader } = self;
+        let encode = |text: &str| {
+            form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
+        };
+        let url =
+            |address: &Address| format!("mysql://{}:{}@{address}/{database}", encode(user), encode(password));
+        let nth = |offset| &writers[(writer + if is_only_writer { 0 } else { offset }) % writers.len()];
+        command.envs([
+            ("DATABASE_URL", url(nth(0))),
+            ("DATABASE_READER_URL", url(reader.as_ref().unwrap_or(nth(0)))),
+            ("DATABASE_WRITER_URLS", Vec::from_iter((0..writers.len()).map(nth).map(url)).join(",")),
+            ("MYSQL_HOST", nth(0).host.clone()),
+            ("MYSQL_TCP_PORT", nth(0).port.to_string()),
+            ("MYSQL_USER", user.clone()),
+            ("MYSQL_PWD", password.clone()),
+            ("MYSQL_DATABASE", database.clone()),
+        ]);
+    }
+}
+
+/// Opens a session that is not traced and that no fault rule matches.
+pub fn connect(address: &Address, tls: TlsPolicy, user: &str, password: &str) -> Result<Conn, SqlError> {
+    let settings = [
+        "SET NAMES utf8mb4, autocommit = 1, max_execution_time = 0, sql_mode = '', sql_select_limit = 18446744073709551615, transaction_isolation = 'REPEATABLE-READ'",
+    ];
+    let builder = ConnectionBuilder::tcp(&address.host, address.port, tls).login(user, password);
+    Ok(builder.background_task("test").io_timeout(IO_TIMEOUT).init_statements(&settings).connect()?)
+}

@@ -1,0 +1,341 @@
+//! The report of a test, for a terminal and as JSON. Scripts rely on the JSON, so fields may only be added.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::time::Duration;
+
+use crds::cluster::ClusterMode;
+use serde::Serialize;
+
+use crate::args::OutputFormat;
+use crate::runner::Run;
+use crate::scenarios::{Fault, Label, STALE_ENDPOINT_SECONDS};
+use crate::trace::describe;
+use crate::verdict::{Outcome, Problem, Verdict};
+use crate::{TestError, TestOptions, explain, junit};
+
+const OUTPUT_LINES_SHOWN: usize = 5;
+pub(crate) const OUT_OF_TIME: &str = "Skipped, because --time-limit was reached.";
+
+pub(crate) fn print_notice(text: &str) {
+    _ = writeln!(std::io::stderr().lock(), "{text}");
+}
+
+fn print_line(text: &str) {
+    _ = writeln!(std::io::stdout().lock(), "{text}");
+}
+
+#[derive(Serialize)]
+pub(crate) struct ScenarioResult {
+    pub(crate) id: String,
+    pub(crate) mode: ClusterMode,
+    scenario: Fault,
+    pub(crate) title: String,
+    transaction: String,
+    /// The transaction's name, even if another one has the same.
+    #[serde(skip)]
+    pub(crate) short_name: String,
+    statements: Vec<String>,
+    /// The statement at which the fault happens, and where the program issues it.
+    statement: Option<String>,
+    source: Option<String>,
+    /// The statement that reproduces the fault.
+    rule: Option<String>,
+    /// The command that runs this scenario alone.
+    replay: String,
+    /// Whether `--accepted` lists this finding.
+    accepted: bool,
+    #[serde(skip)]
+    pub(crate) is_failure: bool,
+    pub(crate) seconds: f64,
+    #[serde(flatten)]
+    pub(crate) verdict: Verdict,
+}
+
+fn problem_name(problem: Option<Problem>) -> String {
+    let value = serde_json::to_value(problem.unwrap_or(Problem::UnhandledError));
+    value.ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
+}
+
+impl ScenarioResult {
+    pub(crate) fn details(&self) -> Vec<String> {
+        let verdict = &self.verdict;
+        let mut lines = Vec::from_iter((!verdict.message.is_empty()).then(|| verdict.message.clone()));
+        let indented = |rows: &[String]| Vec::from_iter(rows.iter().map(|row| format!("  {row}")));
+        lines.extend(indented(&verdict.rows));
+        if !verdict.is_finding() {
+            return lines;
+        }
+        lines.extend(self.source.iter().map(|source| format!("Source: {source}")));
+        let output = &verdict.output[verdict.output.len().saturating_sub(OUTPUT_LINES_SHOWN)..];
+        for (title, rows) in [
+            ("Interleaving:", &verdict.interleaving[..]),
+            ("After the fault:", &verdict.after_fault),
+            ("Output:", output),
+        ] {
+            lines.extend((!rows.is_empty()).then(|| title.to_owned()).into_iter().chain(indented(rows)));
+        }
+        let writers = ["This also happens on one writer.", "This needs several writers."];
+        lines.extend(
+            verdict
+                .needs_several_writers
+                .filter(|_| self.mode == ClusterMode::MultiMaster)
+                .map(|needs| writers[usize::from(needs)].to_owned()),
+        );
+        lines.extend(verdict.fix.iter().map(|fix| format!("Fix: {fix}")));
+        lines.push(
+            self.rule
+                .as_ref()
+                .map_or_else(|| format!("Replay: {}", self.replay), |rule| format!("Reproduce: {rule}")),
+        );
+        if self.scenario == Fault::Failover {
+            lines.push(format!("           with the realism settings auroraFailures=true staleEndpointSeconds={STALE_ENDPOINT_SECONDS}"));
+        }
+        lines.push(format!("Finding: {} {}", self.id, problem_name(verdict.problem)));
+        lines
+    }
+}
+
+/// Returns this process's command line with `--only`, and without passwords.
+fn replay_command(arguments: impl Iterator<Item = String>, id: &str) -> String {
+    let mut words = Vec::from_iter(arguments);
+    let options = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    words.splice(options..options, ["--only".to_owned(), id.to_owned()]);
+    if let Some(old) =
+        words[..options].iter().position(|word| word == "--only" || word.starts_with("--only="))
+    {
+        words.drain(old..=old + usize::from(words[old] == "--only"));
+    }
+    let quote = |word: &String| {
+        let login =
+            word.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@')).map(|(login, _)| login);
+        let word = match login.and_then(|login| login.split_once(':')) {
+            Some((_, password)) => word.replace(&format!(":{password}@"), "@"),
+            None => word.clone(),
+        };
+        let is_plain = !word.is_empty()
+            && word.chars().all(|letter| letter.is_alphanumeric() || "@%+=:,./-_".contains(letter));
+        if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    };
+    Vec::from_iter(words.iter().map(quote)).join(" ")
+}
+
+#[derive(Serialize)]
+pub(crate) struct Report<'a> {
+    #[serde(skip)]
+    options: &'a TestOptions,
+    /// The accepted problems of each ID.
+    #[serde(skip)]
+    accepted: BTreeMap<String, BTreeSet<String>>,
+    scenarios: Vec<ScenarioResult>,
+    pub(crate) ignored_columns: BTreeSet<String>,
+    /// Why the test is incomplete.
+    error: Option<String>,
+}
+
+impl<'a> Report<'a> {
+    pub(crate) fn new(options: &'a TestOptions) -> Result<Self, TestError> {
+        let error = Some("the test did not finish".to_owned());
+        let report = Self {
+            options,
+            accepted: BTreeMap::new(),
+            scenarios: Vec::new(),
+            ignored_columns: BTreeSet::new(),
+            error,
+        };
+        // This finds a wrong path early, and replaces the result of an earlier test.
+        report.write_junit().map(|()| report)
+    }
+
+    pub(crate) fn read_accepted(&mut self) -> Result<(), TestError> {
+        let Some(path) = &self.options.accepted else { return Ok(()) };
+        let text = std::fs::read_to_string(path).map_err(TestError::file("read", path))?;
+        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+            match Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace())[..] {
+                [] => {}
+                [id, problem] => {
+                    _ = self.accepted.entry(id.to_owned()).or_default().insert(problem.to_owned())
+                }
+                _ => {
+                    let text = format!(
+                        "line {number} of {path:?} must have an ID and a problem, as after \"Finding:\" in a report"
+                    );
+                    return Err(TestError::Untestable(text));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// With JSON on standard output, the readable report serves as progress.
+    fn print(&self, text: &str) {
+        if self.options.output == OutputFormat::Json { print_notice(text) } else { print_line(text) }
+    }
+
+    fn start_transaction(&self, mode: ClusterMode, short_name: &str, statements: &[String]) -> String {
+        let mut earlier = self.scenarios.iter().rev().filter(|other| other.mode == mode);
+        let name = match earlier.clone().find(|other| other.statements == statements) {
+            Some(same) => same.transaction.clone(),
+            None if earlier.clone().any(|other| other.transaction == short_name) => statements.join("; "),
+            None => short_name.to_owned(),
+        };
+        if earlier.next().is_none_or(|last| last.transaction != name) {
+            self.print(&format!("\n{name} ({})", mode.argument()));
+        }
+        name
+    }
+
+    pub(crate) fn add(&mut self, mode: ClusterMode, label: &Label, verdict: Verdict, took: Duration) {
+        let statements: Vec<String> = label.writes.iter().map(|write| write.text.clone()).collect();
+        let short_name =
+            if statements.is_empty() { "The whole program".to_owned() } else { describe(&label.writes) };
+        let problems = self.accepted.get(&label.id).filter(|_| verdict.is_finding());
+        let accepted = problems.is_some_and(|problems| problems.contains(&problem_name(verdict.problem)));
+        let is_allowed = self.options.allow_errors && verdict.problem == Some(Problem::UnhandledError);
+        let result = ScenarioResult {
+            id: label.id.clone(),
+            mode,
+            scenario: label.fault,
+            title: label.title.clone(),
+            transaction: self.start_transaction(mode, &short_name, &statements),
+            short_name,
+            statements,
+            statement: label.statement.clone(),
+            source: label.source.clone(),
+            rule: label.rule.clone(),
+            replay: replay_command(
+                std::env::args_os().map(|word| word.to_string_lossy().into_owned()),
+                &label.id,
+            ),
+            accepted,
+            is_failure: verdict.is_finding() && !accepted && !is_allowed,
+            seconds: took.as_secs_f64(),
+            verdict,
+        };
+        let (mark, suffix) = match result.verdict.outcome {
+            Outcome::Passed => ("ok", ""),
+            Outcome::Failed => ("FAIL", ""),
+            Outcome::Error => ("ERROR", ""),
+            Outcome::CannotJudge => ("?", ": cannot judge"),
+            Outcome::NotExercised => ("--", ": not exercised"),
+        };
+        self.print(&format!("  {mark:<7}{}{}", label.title, if accepted { ": accepted" } else { suffix }));
+        let mut details = result.details();
+        let is_repeated = self.scenarios.iter().any(|other| {
+            (other.mode, &other.transaction, other.verdict.problem)
+                == (mode, &result.transaction, result.verdict.problem)
+        });
+        // One bug often shows at several places. Only the first has its evidence here, and all have it in the JSON.
+        if result.verdict.is_finding() && (is_repeated || !result.is_failure) {
+            details.drain(1..details.len() - usize::from(result.is_failure));
+        }
+        details.iter().for_each(|line| self.print(&format!("         {line}")));
+        self.scenarios.push(result);
+    }
+
+    fn count(&self, matches: impl Fn(&ScenarioResult) -> bool) -> usize {
+        self.scenarios.iter().filter(|result| matches(result)).count()
+    }
+
+    fn print_summary(&self) {
+        if !self.ignored_columns.is_empty() {
+            let names = Vec::from_iter(self.ignored_columns.iter().cloned()).join(", ");
+            self.print(&format!("\nNot compared by value, because they may vary: {names}"));
+        }
+        for id in
+            self.accepted.keys().filter(|id| self.count(|result| result.id == **id && result.accepted) == 0)
+        {
+            self.print(&format!("The accepted finding {id} did not occur."));
+        }
+        let [failed, errors, passed, skipped] =
+            [Outcome::Failed, Outcome::Error, Outcome::Passed, Outcome::NotExercised]
+                .map(|outcome| self.count(|result| result.verdict.outcome == outcome));
+        let undecided = self.count(|result| result.verdict.outcome == Outcome::CannotJudge);
+        let undecided = if undecided > 0 { format!(", {undecided} cannot be judged") } else { String::new() };
+        self.print(&format!("\n{failed} failed, {errors} ended with an error, {passed} passed, {skipped} not exercised{undecided}"));
+        for (text, count) in [
+            ("Accepted findings", self.count(|result| result.accepted)),
+            (
+                "Errors whose data cannot be judged",
+                self.count(|it| it.verdict.outcome == Outcome::Error && !it.verdict.judged),
+            ),
+            ("Skipped because of --time-limit", self.count(|result| result.verdict.message == OUT_OF_TIME)),
+        ] {
+            (count > 0).then(|| self.print(&format!("{text}: {count}")));
+        }
+    }
+
+    fn require_judgement(&self) -> Result<(), TestError> {
+        let is_unknown = |id: &&String| self.count(|result| result.id == **id) == 0;
+        let text = match self.options.only.iter().find(is_unknown) {
+            Some(id) => {
+                format!("--only {id} names no scenario of this program, in this mode and with these options")
+            }
+            None if self.count(|result| result.verdict.judged || result.is_failure) > 0 => return Ok(()),
+            None if self.count(|result| result.verdict.outcome != Outcome::NotExercised) == 0 => {
+                "no scenario was exercised".to_owned()
+            }
+            None => "no scenario could be judged".to_owned(),
+        };
+        Err(TestError::Untestable(text))
+    }
+
+    /// Completes the report, and returns the result that sets the exit code.
+    pub(crate) fn finish(mut self, result: Result<(), TestError>) -> Result<(), TestError> {
+        let result = result.inspect(|()| self.print_summary()).and_then(|()| self.require_judgement());
+        self.error = result.as_ref().err().map(|error| {
+            let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+            Vec::from_iter(causes.map(ToString::to_string)).join(": ")
+        });
+        if self.options.output == OutputFormat::Json {
+            print_line(&serde_json::to_string(&self).expect("a report serializes to JSON"));
+        }
+        result.and(self.write_junit())?;
+        match self.count(|result| result.is_failure) {
+            0 => Ok(()),
+            count => Err(TestError::Failed(count)),
+        }
+    }
+
+    fn write_junit(&self) -> Result<(), TestError> {
+        let Some(path) = &self.options.junit else { return Ok(()) };
+        std::fs::write(path, junit::format(&self.scenarios, self.error.as_deref()))
+            .map_err(TestError::file("write", path))
+    }
+}
+
+/// Saves what a run has left, if `--keep` asks for it.
+pub(crate) fn keep(options: &TestOptions, name: &str, run: &Run) -> Result<(), TestError> {
+    let Some(dir) = options.keep.as_ref().map(|dir| dir.join(name)) else { return Ok(()) };
+    let write = |file: &str, lines: Vec<String>| std::fs::write(dir.join(file), lines.join("\n") + "\n");
+    std::fs::create_dir_all(&dir)
+        .and_then(|()| std::fs::copy(run.output.path(), dir.join("output.log")))
+        .and_then(|_| write("statements.log", explain::describe_steps(run, run.trace.steps.iter())))
+        .and_then(|()| write("rows.log", run.changes.describe()))
+        .map_err(TestError::file("write to", &dir))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replay_command_selects_one_scenario_and_has_no_password() {
+        let words = [
+            "test",
+            "--only",
+            "old",
+            "--url",
+            "mysql://root:s3@db/app",
+            "--check",
+            "a = 'b'",
+            "--",
+            "app",
+            "--only",
+        ];
+        assert_eq!(
+            replay_command(words.into_iter().map(str::to_owned), "race-1"),
+            r"test --url mysql://root@db/app --check 'a = '\''b'\''' --only race-1 -- app --only"
+        );
+    }
+}

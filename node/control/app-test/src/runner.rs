@@ -1,0 +1,200 @@
+//! One run: it gets a cluster with the initial data, executes a plan, and reads what has changed.
+
+use std::ffi::OsString;
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use crds::cluster::ClusterMode;
+use node_setup::sql::{SqlError, execute};
+use node_sql_types::faults::FaultRule;
+
+use crate::changes::Changes;
+use crate::data::{self, CheckResult, Data};
+use crate::execution::{self, Execution};
+use crate::links::{READY_TIMEOUT, is_replica};
+use crate::scheduler::{Order, Preemption};
+use crate::trace::ProgramPoint;
+use crate::{Cluster, Interruption, Platform, TestError, TestOptions};
+
+const RETRIES: usize = 5;
+const READ_RETRY_DELAY: Duration = Duration::from_millis(50);
+
+pub(crate) enum Invocation {
+    Command(Vec<OsString>),
+    Shell(String),
+    /// The application makes its own traffic.
+    ExistingTraffic,
+}
+
+pub(crate) struct Program {
+    pub(crate) invocation: Invocation,
+    /// The writer with which it starts, in multi-master mode.
+    pub(crate) writer: usize,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Exit {
+    Success,
+    Failure(String),
+    Timeout,
+}
+
+#[derive(Clone)]
+pub(crate) enum Action<'a> {
+    Simulate(FaultRule),
+    Hang,
+    /// The session's instance dies and stays down.
+    TakeDown,
+    /// The replicas are down from the start, until here.
+    AddReplicas,
+    DiscardCommit,
+    /// Holds the session while another program runs, for at most `time`.
+    Race {
+        rival: &'a Program,
+        time: Duration,
+    },
+}
+
+#[derive(Clone)]
+pub(crate) struct Injection<'a> {
+    pub(crate) place: ProgramPoint,
+    /// How often the program passes the place before.
+    pub(crate) ordinal: usize,
+    pub(crate) action: Action<'a>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct RunPlan<'a> {
+    /// They run one after another.
+    pub(crate) programs: Vec<&'a Program>,
+    /// How often a failed program runs again.
+    pub(crate) retries: usize,
+    pub(crate) timeout: Duration,
+    pub(crate) recovery_timeout: Duration,
+    /// Without an order, the program's sessions run freely.
+    pub(crate) order: Option<Order>,
+    pub(crate) threads: usize,
+    pub(crate) preemption: Option<Preemption>,
+    pub(crate) injection: Option<Injection<'a>>,
+    pub(crate) replica_lag: Duration,
+    pub(crate) skipped_ids: u64,
+    /// Whether all of the programs' URLs lead to the first writer.
+    pub(crate) has_one_writer: bool,
+}
+
+pub(crate) struct Run {
+    execution: Execution,
+    pub(crate) changes: Changes,
+    pub(crate) before: Arc<Data>,
+    pub(crate) checks: Vec<CheckResult>,
+    /// Includes the start of the cluster.
+    pub(crate) wall_time: Duration,
+}
+
+impl Deref for Run {
+    type Target = Execution;
+
+    fn deref(&self) -> &Execution {
+        &self.execution
+    }
+}
+
+pub(crate) struct Runner<'a> {
+    pub(crate) platform: &'a dyn Platform,
+    pub(crate) options: &'a TestOptions,
+    pub(crate) interruption: &'a Interruption,
+    /// How long a run without faults may take.
+    pub(crate) timeout: Duration,
+    pub(crate) traced_user: Option<String>,
+    pub(crate) reset: Option<String>,
+    /// The data with which every temporary cluster starts.
+    pub(crate) initial: OnceLock<Arc<Data>>,
+}
+
+impl Runner<'_> {
+    /// Returns whether every run starts from the same data.
+    pub(crate) fn resets_data(&self) -> bool {
+        self.platform.is_temporary() || self.reset.is_some()
+    }
+
+    pub(crate) fn has_command(&self) -> bool {
+        !self.options.command.is_empty()
+    }
+
+    pub(crate) fn retries(&self) -> usize {
+        if self.options.retry { RETRIES } else { 0 }
+    }
+
+    pub(crate) fn plan<'p>(&self, programs: &[&'p Program]) -> RunPlan<'p> {
+        let recovery_timeout = self.options.recovery_timeout();
+        RunPlan { programs: programs.to_vec(), timeout: self.timeout, recovery_timeout, ..RunPlan::default() }
+    }
+
+    pub(crate) fn run_script(
+        &self,
+        cluster: &dyn Cluster,
+        script: &str,
+        subject: &str,
+    ) -> Result<(), TestError> {
+        let program = Program { invocation: Invocation::Shell(script.to_owned()), writer: 0 };
+        execution::execute(self, cluster, &self.plan(&[&program]))?.require_success(subject)
+    }
+
+    pub(crate) fn run(&self, plan: &RunPlan<'_>) -> Result<Run, TestError> {
+        let began = Instant::now();
+        let cluster = self.platform.open()?;
+        if let Some(script) = &self.reset {
+            // An instance refuses the trace unless the cluster has opted in, and then the script does not start.
+            self.run_script(&*cluster, script, "the reset command")?;
+        }
+        let before = match self.initial.get() {
+            Some(data) => data.clone(),
+            None => Arc::new(self.read_data(&*cluster)?),
+        };
+        if self.platform.is_temporary() {
+            self.initial.get_or_init(|| before.clone());
+        }
+        let execution = execution::execute(self, &*cluster, plan)?;
+        let after = self.read_data(&*cluster)?;
+        let changes = Changes::between(&before.tables, &after.tables, !self.resets_data());
+        Ok(Run { execution, changes, before, checks: after.checks, wall_time: began.elapsed() })
+    }
+
+    /// Reads from any writer, and waits for a failover that is in progress.
+    fn read_data(&self, cluster: &dyn Cluster) -> Result<Data, TestError> {
+        let deadline = Instant::now() + READY_TIMEOUT;
+        let mut failure = SqlError::Connection("no instance is a writer".into());
+        for instance in cluster.instances().iter().cycle().take_while(|_| Instant::now() < deadline) {
+            let result = match cluster.connect(instance) {
+                Ok(mut session) => {
+                    let (mode, has_rows) = (self.platform.mode(), self.has_command());
+                    let (database, checks) =
+                        (cluster.endpoints().database.clone(), self.options.checks.clone());
+                    self.interruption.interruptible(move || {
+                        if mode == ClusterMode::MultiMaster {
+                            execute(
+                                &mut session,
+                                "SET aurora_mm_session_consistency_level = 'REGIONAL_RAW'",
+                            )?;
+                        } else if is_replica(&mut session)? {
+                            return Ok(None);
+                        }
+                        data::read(&mut session, &database, &checks, has_rows).map(Some)
+                    })?
+                }
+                Err(error) => Err(error),
+            };
+            match result {
+                Ok(Some(data)) => return Ok(data),
+                Ok(None) => self.interruption.pause(READ_RETRY_DELAY / 10)?,
+                Err(error) if error.is_transient() => {
+                    failure = error;
+                    self.interruption.pause(READ_RETRY_DELAY)?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Err(failure.into())
+    }
+}
