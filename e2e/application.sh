@@ -156,3 +156,62 @@ application() {
   application_single_master
   application_delete
 }
+
+application_check='(SELECT SUM(100000000 - stock) FROM products) = (SELECT SUM(quantity) FROM orders)'
+
+verdicts_opt_in() { # CLUSTER
+  k patch auroracluster "$1" --type merge -p '{"spec":{"parameters":{"borealis_application_tests":"ON"}}}' >/dev/null \
+    && becomes_ready "$1"
+}
+verdicts_are() { # CLUSTER EXIT_CODE PROBLEMS OPTION...
+  local code=0 problems
+  aurora test "$1" --check "$application_check" -o json "${@:4}" >"$work/verdicts.json" 2>"$work/verdicts.txt" || code=$?
+  problems=$(python3 -c 'import json, sys; print(*sorted({one["problem"] or "" for one in json.load(sys.stdin)["scenarios"]} - {""}))' <"$work/verdicts.json")
+  cat "$work/verdicts.txt"
+  [ "$code $problems" = "$2 $3" ] && becomes_ready "$1" >/dev/null
+}
+verdicts_leave_no_fault() {
+  local pid
+  "$work/kubectl-aurora" -n "$namespace" test orders --check "$application_check" --scenarios writer-loss --recovery-timeout 600 >/dev/null 2>&1 &
+  pid=$!
+  has_fault() { [ -n "$(field orders .status.faults)" ]; }
+  has_no_fault() { ! has_fault; }
+  wait_until 60 "the test keeps a writer down" has_fault
+  local was_down=$? tunnels
+  # A killed plugin cannot end its kubectl processes.
+  tunnels=$(pgrep -P "$pid")
+  kill -KILL "$pid"
+  xargs -r kill <<<"$tunnels"
+  [ "$was_down" = 0 ] && wait_until 25 "the fault has ended" has_no_fault && becomes_ready orders
+}
+verdicts_job_passes() {
+  sed "s|localhost/borealis:dev|$image|" "$application_directory/test-job.yaml" | k apply -f - >/dev/null || return 1
+  has_ended() { [ -n "$(k get job order-service-test -o jsonpath='{.status.succeeded}{.status.failed}')" ]; }
+  wait_until 180 "the Job ends" has_ended
+  k logs job/order-service-test
+  [ "$(k get job order-service-test -o jsonpath='{.status.succeeded}')" = 1 ] && k delete job order-service-test >/dev/null
+}
+
+verdicts() {
+  expect "the example's image is loaded" application_load_image || return
+  expect "orders is Ready" apply_example multi-master orders || return
+  expect "orders: the test is refused without consent" verdicts_are orders 2 ''
+  expect "orders opts in" verdicts_opt_in orders
+  expect "orders: the naive variant runs" application_deploy naive orders 'orders on orders-0,'
+  expect "orders: the naive variant fails" verdicts_are orders 1 'missing-timeout no-other-writer' \
+    --scenarios lost-reply,writer-loss,hang --recovery-timeout 10
+  expect "orders: a killed test leaves no fault" verdicts_leave_no_fault
+  application_delete
+  expect "orders: the correct variant runs" application_deploy correct orders 'orders on orders-0 orders-1 orders-2,'
+  expect "orders: the correct variant passes" verdicts_are orders 0 ''
+  expect "orders: the correct variant passes in a Job" verdicts_job_passes
+  expect "orders: the correct variant has lost no order" application_verify correct
+  application_delete
+  expect "orders: deletion leaves only the volumes" delete_cluster orders
+  expect "shop is Ready" apply_example single-master shop || return
+  expect "shop opts in" verdicts_opt_in shop
+  expect "shop: the correct variant runs" application_deploy correct shop 'orders on shop-'
+  expect "shop: the correct variant passes" verdicts_are shop 0 '' --scenarios lost-reply,failover,hang
+  application_delete
+  expect "shop: deletion leaves only the volumes" delete_cluster shop
+}

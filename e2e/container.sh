@@ -18,6 +18,8 @@ name=borealis-container-test-$$
 . "$tests/mysql_image.sh"
 # shellcheck source=e2e/containers/application_image.sh
 . "$tests/application_image.sh"
+# shellcheck source=e2e/containers/running_application.sh
+. "$tests/running_application.sh"
 
 cleanup() {
   [ -z "$heart" ] || kill "$heart" 2>/dev/null
@@ -217,7 +219,7 @@ finds_a_bug() {
 expect "the first query is answered" first_answer
 mkdir -p "$libraries"
 declare -A getting
-users=(checkout compose python node go java)
+users=(checkout orders compose python node go java)
 [ "${1:-}" != --no-libraries ] || users=()
 for who in "${users[@]}"; do
   "get_$who" >"$work/$who.log" 2>&1 &
@@ -232,6 +234,7 @@ expect "an idle container pauses, stays healthy, and resumes for a client of the
 expect "a service of a job in GitHub Actions" service_of_a_job
 check_mysql_image_behavior
 written_for_mysql checkout "playground test runs in an application's image"
+written_for_mysql orders "playground test judges an application that runs beside it"
 written_for_mysql compose "a compose file with a writer's URL and a reader's"
 written_for_mysql python "Testcontainers for Python"
 written_for_mysql node "Testcontainers for Node.js" node npm

@@ -1,6 +1,6 @@
 """Checks that fault rules and `playground test` find the bugs of these programs, and accuse no corrected one.
 
-usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank or tickets
+usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank, tickets or ledger
 With FULL=1, each rule is tried 100 times, and a buggy program runs through all scenarios instead of one.
 """
 
@@ -44,6 +44,16 @@ BUGS = [
     ("tickets", "trusts-replica", "replica-lag", "stale-read"),
     ("tickets", "counts-on-replica", "replica-lag", "stale-read"),
 ]
+# Each program of ledger.py, the mode and the scenarios that it is tested with, and its expected problem.
+LEDGER = [
+    ("lost-update", "single-master", "race,deadlock", "race"),
+    ("next-number", "multi-master", "race,conflict", "race"),
+    ("write-skew", "single-master", "race", "race"),
+    ("failed-read", "single-master", "lost-read", "wrong-data"),
+    ("restarts-import", "single-master", "deadlock", "applied-twice"),
+    ("one-replica", "single-master", "replica-removed,replica-added", "unhandled-error"),
+    ("suite", "single-master", "lost-reply", "failed-assertion"),
+]
 RULES = ["DISCONNECT AFTER COMMIT ON orders", "ERROR 1213 BEFORE WRITE ON orders"]
 HOLD_REPLICAS = "100 PERCENT READ REPLICA FAILURE FOR INTERVAL 1 MINUTE"
 ROUNDS = 100 if os.environ.get("FULL") else 5
@@ -54,9 +64,20 @@ def check_program(name: str, bug: str = "corrected", scenario: str = "", problem
     options = ["--init", "schema.sql", "-o", "json", "--mode", mode]
     if scenario and not os.environ.get("FULL"):
         options += ["--scenarios", scenario, "--recovery-timeout", "10"]
+    return check_verdict(f"{name} {bug}", [*options, "--", *PROGRAMS[name], bug], scenario, problem)
+
+
+def check_ledger(program: str, mode: str, scenarios: str, problem: str) -> bool:
+    arguments = ["--init", "schema.sql", "-o", "json", "--mode", mode, "--scenarios", scenarios]
+    arguments += ["--", sys.executable, "ledger.py", program]
+    is_found = check_verdict(program, arguments, scenarios.split(",")[0], problem)
+    return check_verdict(f"{program} fixed", [*arguments, "fixed"], "", "") and is_found
+
+
+def check_verdict(title: str, arguments: list[str], scenario: str, problem: str) -> bool:
     began = time.monotonic()
     run = subprocess.run(
-        [*PLAYGROUND, "test", *options, "--", *PROGRAMS[name], bug],
+        [*PLAYGROUND, "test", *arguments],
         cwd=HERE,
         capture_output=True,
         text=True,
@@ -68,8 +89,10 @@ def check_program(name: str, bug: str = "corrected", scenario: str = "", problem
             (one["scenario"], one["problem"]) == (scenario, problem) for one in results
         )
     else:
-        is_right = run.returncode == 0 and all(one["outcome"] == "passed" or not one["rule"] for one in results)
-    print(f"{'ok' if is_right else 'FAIL':6}{name} {bug}: {len(results)} scenarios in {time.monotonic() - began:.0f} s")
+        # Nothing asserts on the migration of the test suite.
+        judged = [one for one in results if one["transaction"] != "INSERT migrations"]
+        is_right = run.returncode == 0 and all(one["outcome"] == "passed" or not one["rule"] for one in judged)
+    print(f"{'ok' if is_right else 'FAIL':6}{title}: {len(results)} scenarios in {time.monotonic() - began:.0f} s")
     if not is_right:
         print(run.stderr, *(line for one in results for line in one["output"]), sep="\n")
     return is_right
@@ -131,9 +154,11 @@ def check_rules(mode: str) -> bool:
 def main(names: list[str]) -> int:
     sys.path.append(str(EXAMPLES / "checkout"))
     verdicts: list[bool] = []
-    for name in names or ["rules", *PROGRAMS]:
+    for name in names or ["rules", *PROGRAMS, "ledger"]:
         if name == "rules":
             verdicts += map(check_rules, ["single-master", "multi-master"])
+        elif name == "ledger":
+            verdicts += [check_ledger(*program) for program in LEDGER]
         else:
             verdicts += [check_program(name), *(check_program(*bug) for bug in BUGS if bug[0] == name)]
     return 0 if all(verdicts) else 1

@@ -1,11 +1,18 @@
-//! The reports and the clean-up of `playground test`. `make bugs-test` checks its verdicts on larger programs.
+//! `playground test` on temporary and on running clusters. `make bugs-test` checks its verdicts on larger programs.
 
 use std::fs;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use serde_json::Value;
+use mysql::Conn;
+use mysql::prelude::Queryable;
+use serde_json::{Value, json};
+use tempfile::TempDir;
 
-use crate::harness::{ClusterPermit, borealis_node, members, signal};
+use crate::harness::{
+    ClusterPermit, DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, members, name_of, poll,
+    query_value, run, signal,
+};
 
 struct Outcome {
     code: Option<i32>,
@@ -71,4 +78,181 @@ fn untestable_commands_end_with_a_message() {
             "{code:?}: {report}"
         );
     }
+}
+
+/// A running cluster that has opted in, with two accounts of 100 and 0.
+struct Running {
+    cluster: PlaygroundFixture,
+    dir: TempDir,
+}
+
+const RESET: &str = "UPDATE accounts SET balance = IF(id = 1, 100, 0); DELETE FROM t";
+
+impl Running {
+    fn start(manifest: TestManifest) -> Self {
+        let yaml = TestManifest { storage: 3, instances: 2, ..manifest };
+        let running = Self {
+            cluster: PlaygroundFixture::up(&yaml, &[]),
+            dir: tempfile::tempdir().expect("a directory"),
+        };
+        let mut admin = running.admin();
+        run(&mut admin, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT, KEY (n))");
+        run(&mut admin, "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT)");
+        run(&mut admin, "INSERT INTO accounts VALUES (1, 100), (2, 0)");
+        running
+    }
+
+    fn opted_in(manifest: TestManifest) -> Self {
+        let running = Self::start(manifest);
+        running.on_each_instance("SET GLOBAL borealis_application_tests = ON");
+        running
+    }
+
+    fn on_each_instance(&self, statement: &str) {
+        let status = self.cluster.status();
+        members(&status, "instances")
+            .for_each(|one| run(&mut self.cluster.connect(&name_of(one)), statement));
+    }
+
+    fn admin(&self) -> Conn {
+        self.cluster.connect(&self.cluster.writer())
+    }
+
+    /// Tests a shell script as `user`. All scripts can call `sh sql STATEMENTS`.
+    fn command(&self, user: &str, options: &[&str], script: &str) -> Command {
+        let (status, sql) = (self.cluster.status(), self.dir.path().join("sql"));
+        let client = r#"exec mysql --no-defaults --comments --skip-reconnect -N -h "$MYSQL_HOST" -u "$MYSQL_USER" -e "$1" "$MYSQL_DATABASE""#;
+        fs::write(&sql, client).expect("a new file");
+        let mut command = borealis_node();
+        command.args(["playground", "test", "-o", "json"]).args(options);
+        for instance in members(&status, "instances") {
+            command.args(["--url", &format!("mysql://{user}@127.0.0.1:{}/app", instance["port"])]);
+        }
+        command.env("MYSQL_PWD", status["credentials"]["password"].as_str().expect("a password"));
+        command.args(["--", "sh", "-c", script]).current_dir(&self.dir).stdin(Stdio::null());
+        command
+    }
+
+    /// Returns the exit code, each scenario's problem or else its outcome, and the report.
+    fn test(&self, options: &str, script: &str) -> (Option<i32>, String, Value) {
+        let options = Vec::from_iter(options.split(" | "));
+        let output = self.command("admin", &options, script).output().expect("it starts");
+        eprintln!("{}", String::from_utf8_lossy(&output.stderr));
+        let report: Value = serde_json::from_slice(&output.stdout).expect("a JSON report");
+        let results = members(&report, "scenarios")
+            .filter_map(|one| one["problem"].as_str().or(one["outcome"].as_str()));
+        (output.status.code(), Vec::from_iter(results).join(" "), report)
+    }
+}
+
+#[test]
+fn running_cluster_needs_its_consent_and_the_privilege() {
+    let running = Running::start(TestManifest::single_master());
+    let refusal = |user| {
+        let output =
+            running.command(user, &["--reset", "touch was-reset"], "true").output().expect("it starts");
+        assert!(
+            output.status.code() == Some(2) && !running.dir.path().join("was-reset").exists(),
+            "{output:?}"
+        );
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    assert!(refusal("admin").contains("has not opted in"));
+    let attach = r#"ALTER SYSTEM TRACE '{"version":1,"token":1,"request":{"Poll":{"acknowledged":0,"wait":{"secs":0,"nanos":0}}}}'"#;
+    assert!(
+        running
+            .admin()
+            .query_drop(attach)
+            .expect_err("it is refused")
+            .to_string()
+            .contains("borealis_application_tests")
+    );
+    running.on_each_instance("SET GLOBAL borealis_application_tests = ON");
+    let password = running.cluster.status()["credentials"]["password"].clone();
+    run(
+        &mut running.admin(),
+        &format!(
+            "CREATE USER web IDENTIFIED BY {password}; GRANT ALL ON app.* TO web; GRANT PROCESS ON *.* TO web"
+        ),
+    );
+    assert!(refusal("web").contains("1227"));
+}
+
+#[test]
+fn finding_on_a_running_cluster_can_be_kept_selected_and_accepted() {
+    let running = Running::opted_in(TestManifest::single_master());
+    let script = r#"pay() { sh sql "UPDATE accounts SET balance = balance + 5 WHERE id = 1 /*file='pay.py%3A7'*/"; }; pay || pay"#;
+    let (code, results, report) = running.test("--scenarios=lost-commit,lost-reply | --keep=kept", script);
+    assert_eq!((code, results.as_str()), (Some(1), "passed applied-twice"));
+    let finding = &report["scenarios"][1];
+    assert_eq!(finding["source"], "pay.py:7");
+    assert_eq!(
+        finding["rows"],
+        json!([
+            "expected updated accounts (id=1, balance=+5)",
+            "found    updated accounts (id=1, balance=+10)"
+        ])
+    );
+    let (dir, id) = (running.dir.path(), finding["id"].as_str().expect("an ID"));
+    assert!(
+        fs::read_to_string(dir.join("kept").join(id).join("output.log"))
+            .expect("it is kept")
+            .contains("2013")
+    );
+    fs::write(dir.join("accepted"), format!("\u{feff}# Known\r\n{id} applied-twice  # pay\r\n"))
+        .expect("a new file");
+    let (code, results, report) = running.test(&format!("--only={id} | --accepted=accepted"), script);
+    assert_eq!(
+        (code, results.as_str(), &report["scenarios"][0]["accepted"]),
+        (Some(0), "applied-twice", &json!(true))
+    );
+}
+
+#[test]
+fn error_excuses_missing_work_but_not_half_of_it() {
+    let running = Running::opted_in(TestManifest::single_master());
+    let options = format!("--scenarios=lost-write | --allow-errors | --reset=sh sql '{RESET}'");
+    let (debit, credit) = (
+        "UPDATE accounts SET balance = balance - 5 WHERE id = 1",
+        "UPDATE accounts SET balance = balance + 5 WHERE id = 2",
+    );
+    let script = format!("sh sql '{debit}; {credit}; INSERT INTO t (n) VALUES (5)'");
+    let (code, results, report) = running.test(&options, &script);
+    assert_eq!((code, results.as_str()), (Some(1), "unhandled-error half-applied unhandled-error"));
+    assert_eq!(Vec::from_iter(members(&report, "scenarios").map(|one| &one["judged"])), [true, true, false]);
+    let check = "--check=SELECT balance = (SELECT COALESCE(SUM(n), 0) FROM t) FROM accounts WHERE id = 2";
+    let (code, results, _) = running
+        .test(&format!("{options} | {check}"), &format!("sh sql '{credit}; INSERT INTO t (n) VALUES (5)'"));
+    assert_eq!((code, results.as_str()), (Some(1), "unhandled-error failed-check"));
+    let (code, results, _) =
+        running.test(&format!("{options} | --retry"), &format!("sh sql 'BEGIN; {debit}; {credit}; COMMIT'"));
+    assert_eq!((code, results.as_str()), (Some(0), "passed passed"));
+}
+
+#[test]
+fn race_across_writers_is_found_unless_they_share_their_locks() {
+    let running = Running::opted_in(TestManifest::multi_master());
+    let book = "sh sql 'INSERT INTO t (n) SELECT 7 WHERE NOT EXISTS (SELECT 1 FROM t WHERE n = 7)'";
+    let options = format!("--scenarios=race | --race={book} | --reset=sh sql '{RESET}'");
+    let (code, results, report) = running.test(&options, book);
+    assert_eq!((code, results.as_str()), (Some(1), "race"));
+    let steps = members(&report["scenarios"][0], "interleaving").filter_map(|line| line.as_str()?.get(..1));
+    assert_eq!(String::from_iter(steps), "ABBA");
+    running.on_each_instance("SET GLOBAL borealis_row_locks = CLUSTER");
+    assert_eq!(running.test(&options, book).1, "passed");
+}
+
+#[test]
+fn killed_test_releases_the_statement_that_it_holds() {
+    let running = Running::opted_in(TestManifest::single_master());
+    // The fourth run is the scenario. Its commit hangs, and its client has no timeout.
+    let script = "echo >>runs; sh sql \"INSERT INTO t (n) VALUES ($(wc -l <runs))\"";
+    let mut command = running.command("admin", &["--scenarios=hang", "--recovery-timeout=600"], script);
+    let (mut test, mut admin) = (command.stdout(Stdio::null()).spawn().expect("it starts"), running.admin());
+    let held =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'INSERT%(4)' AND TIME >= 1";
+    let is_held = poll(DEFAULT_TIMEOUT, || (query_value(&mut admin, held) == 1).then_some(())).is_some();
+    test.kill().and_then(|()| test.wait()).expect("it ends");
+    let has_committed = || (query_value(&mut admin, "SELECT COUNT(*) FROM t WHERE n = 4") == 1).then_some(());
+    assert!(is_held && poll(Duration::from_secs(5), has_committed).is_some());
 }

@@ -1,1 +1,158 @@
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
+use super::*;
+use crate::data::{Table, Tables};
+
+const SEQUENTIAL: Learning<'static> = Learning { ignored: &[], ids_vary: true, is_concurrent: false };
+
+fn name(table: &str) -> TableName {
+    TableName { database: "app".into(), table: table.into() }
+}
+
+/// The first column is the primary key, and `id` is generated. A leading `#` marks an integer, and `@` a time.
+fn table(header: &str, rows: &[String]) -> Table {
+    let column = |(index, word): (usize, &str)| Column {
+        name: word.trim_start_matches(['#', '@']).to_owned(),
+        kind: match &word[..1] {
+            "#" => ColumnKind::Integer,
+            "@" => ColumnKind::Time,
+            _ => ColumnKind::Text,
+        },
+        is_auto_increment: word == "#id",
+        is_primary: index == 0,
+        is_unique: false,
+    };
+    let row = |row: &String| row.split(' ').map(|it| (it != "NULL").then(|| it.to_owned())).collect();
+    Table {
+        columns: header.split(' ').enumerate().map(column).collect(),
+        rows: rows.iter().map(row).collect(),
+    }
+}
+
+fn random(seed: impl std::hash::Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(seed) % 1_000_000
+}
+
+/// The tables after three orders. IDs, tokens, invoice numbers, times and the order of the rows depend on the seed.
+fn shop(seed: u64) -> Tables {
+    let mut numbers = [0, 1, 2];
+    numbers.sort_by_key(|number| random((seed, number)));
+    let id = |number: u64| random((seed, "id", number));
+    let order = |n: u64| format!("{} ref{n} paid {} {seed} NULL 1", id(n), 10_000 + id(n));
+    let item = |n: u64| format!("t{} {} sku{n}", random((seed, n)), id(n));
+    Tables::from([
+        (name("orders"), table("#id ref status #invoice @created error #attempts", &numbers.map(order))),
+        (name("items"), table("token #parent sku", &numbers.map(item))),
+        (name("accounts"), table("#number #balance", &["1 10".into(), "2 90".into()])),
+        (name("settings"), table("name value", &[format!("nonce n{seed}"), "theme dark".into()])),
+        (name("refunds"), table("#id", &[])),
+    ])
+}
+
+fn changes(after: &Tables) -> Changes {
+    let before =
+        Tables::from([(name("accounts"), table("#number #balance", &["1 100".into(), "2 0".into()]))]);
+    Changes::between(&before, after, false)
+}
+
+fn learn(runs: impl Iterator<Item = Tables>, learning: Learning<'_>) -> Expected {
+    let controls = Vec::from_iter(runs.map(|run| changes(&run)));
+    Expected::learn(&Vec::from_iter(&controls), learning)
+}
+
+fn rows<'a>(tables: &'a mut Tables, table: &str) -> &'a mut Vec<Vec<Option<String>>> {
+    &mut tables.get_mut(&name(table)).unwrap().rows
+}
+
+fn compare(seed: u64, damage: fn(&mut Tables)) -> Comparison {
+    let (expected, mut run) = (learn((seed..seed + 5).map(shop), SEQUENTIAL), shop(seed + 5));
+    damage(&mut run);
+    expected.compare(&changes(&run), Some(&[]))
+}
+
+#[test]
+fn generated_values_are_accepted_and_each_damage_is_found() {
+    let damages: [(fn(&mut Tables), &str); 7] = [
+        (|it| rows(it, "orders")[0][2] = Some("failed".into()), "orders.status has other values"),
+        (|it| rows(it, "orders")[1][3] = None, "orders.invoice has other values"),
+        (|it| rows(it, "items")[0][1] = Some("0".into()), "items.parent has other values"),
+        (|it| _ = rows(it, "items").pop(), "items has 2 rows instead of 3"),
+        (|it| rows(it, "accounts")[0][1] = Some("0".into()), "accounts.balance adds up to 90 instead of 100"),
+        (|it| rows(it, "settings")[1][1] = Some("light".into()), "settings.value has other values"),
+        (
+            |it| {
+                let [first, second, _] = &mut rows(it, "items")[..] else { panic!("three items") };
+                std::mem::swap(&mut first[1], &mut second[1]);
+            },
+            "items has other rows",
+        ),
+    ];
+    for seed in (0..200).step_by(10) {
+        let intact = compare(seed, |_| {});
+        assert!(intact.differences.is_empty() && intact.undecided.is_empty(), "{seed}: {:?}", intact.rows);
+        for (damage, text) in damages {
+            let comparison = compare(seed, damage);
+            assert!(
+                comparison.differences.iter().any(|it| it == text),
+                "{seed}: {:?}",
+                comparison.differences
+            );
+            assert!(!comparison.rows.is_empty(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn traces_of_error_handling_are_undecided_unless_more_is_wrong() {
+    let damages: [(fn(&mut Tables), &str); 3] = [
+        (|it| rows(it, "orders")[0][5] = Some("deadlock".into()), "orders.error"),
+        (|it| rows(it, "orders")[0][6] = Some("2".into()), "orders.attempts"),
+        (|it| rows(it, "refunds").push(vec![Some("1".into())]), "refunds"),
+    ];
+    for (damage, column) in damages {
+        let comparison = compare(0, damage);
+        assert!(comparison.differences.is_empty(), "{:?}", comparison.differences);
+        assert_eq!(Vec::from_iter(comparison.undecided), [column]);
+    }
+    let both = compare(0, |it| {
+        rows(it, "orders")[0][2] = Some("failed".into());
+        rows(it, "orders")[0][6] = Some("2".into());
+    });
+    assert_eq!(both.differences, ["orders.status has other values"]);
+}
+
+#[test]
+fn half_of_a_transfer_breaks_a_total() {
+    let (expected, mut run) = (learn((0..2).map(shop), SEQUENTIAL), shop(2));
+    assert!(expected.broken_totals(&changes(&run)).is_empty());
+    rows(&mut run, "accounts")[1][1] = Some("0".into());
+    assert_eq!(expected.broken_totals(&changes(&run)), ["accounts.balance adds up to 10 instead of 100"]);
+}
+
+#[test]
+fn result_that_depends_on_the_order_must_be_one_of_the_serial_ones() {
+    let run = |balance: u64| {
+        Tables::from([(name("accounts"), table("#number #balance", &[format!("1 {balance}"), "2 0".into()]))])
+    };
+    let is_accepted = |controls: [u64; CONCURRENT_CONTROLS], balance| {
+        let expected = learn(controls.into_iter().map(run), Learning { is_concurrent: true, ..SEQUENTIAL });
+        expected.compare(&changes(&run(balance)), None).differences.is_empty()
+    };
+    let two_orders = [120, 121, 120, 120, 121, 120, 121, 121];
+    assert_eq!([120, 121, 110].map(|balance| is_accepted(two_orders, balance)), [true, true, false]);
+    assert!(is_accepted([120, 120, 120, 120, 120, 120, 120, 121], 122), "a rare outcome suggests more");
+}
+
+#[test]
+fn ignored_data_is_not_compared_and_proves_nothing() {
+    let ignored = ["accounts.balance".to_owned(), "ITEMS".to_owned()];
+    let (expected, mut run) =
+        (learn((0..2).map(shop), Learning { ignored: &ignored, ..SEQUENTIAL }), shop(2));
+    rows(&mut run, "accounts")[0][1] = Some("100".into());
+    rows(&mut run, "items").clear();
+    assert!(expected.compare(&changes(&run), None).differences.is_empty());
+    assert_eq!(
+        ["accounts", "items", "orders"].map(|it| expected.shows_changes_of(&name(it))),
+        [false, false, true]
+    );
+}
