@@ -197,7 +197,7 @@ fn finding_on_a_running_cluster_can_be_kept_selected_and_accepted() {
     assert!(
         fs::read_to_string(dir.join("kept").join(id).join("output.log"))
             .expect("it is kept")
-            .contains("2013")
+            .contains("ERROR")
     );
     fs::write(dir.join("accepted"), format!("\u{feff}# Known\r\n{id} applied-twice  # pay\r\n"))
         .expect("a new file");

@@ -250,7 +250,8 @@ impl Reference {
     }
 }
 
-fn find_references(controls: &[&Changes], tables: &BTreeMap<TableName, ExpectedTable>) -> Vec<Reference> {
+fn find_references(controls: &[&Changes], learning: Learning<'_>) -> Vec<Reference> {
+    let tables = &learning.tables(controls);
     let varying = |changes: &'static [Change]| {
         tables.iter().flat_map(move |(name, table)| {
             let varies = move |index: &usize| {
@@ -267,11 +268,9 @@ fn find_references(controls: &[&Changes], tables: &BTreeMap<TableName, ExpectedT
     let identity = |table: &TableName| {
         let precisions =
             tables[table].groups[Change::Inserted as usize].iter().flat_map(|group| &group.precisions);
-        precisions
-            .enumerate()
-            .filter(|(_, precision)| **precision == Precision::Value)
-            .map(|(index, _)| index)
-            .collect()
+        let doubtful = compare::doubtful_columns(&controls[0].0[table], learning.ids_vary);
+        let stable = precisions.enumerate().filter(|(_, precision)| **precision == Precision::Value);
+        stable.map(|(index, _)| index).filter(|index| !doubtful.contains(index)).collect()
     };
     let explain = |(from, _): (ColumnId, &Column)| {
         let mut candidates = keys.iter().filter(|key| **key != from).map(|key| Reference {
@@ -310,7 +309,7 @@ fn resolve(changes: &Changes, references: &[Reference]) -> Changes {
 impl Expected {
     /// `controls` must not be empty.
     pub(crate) fn learn(controls: &[&Changes], learning: Learning<'_>) -> Self {
-        let references = find_references(controls, &learning.tables(controls));
+        let references = find_references(controls, learning);
         let mut resolved: Vec<Changes> = controls.iter().map(|run| resolve(run, &references)).collect();
         Self {
             first: controls[0].clone(),

@@ -114,7 +114,8 @@ impl Step {
     }
 }
 
-/// Turns records into steps, by following each session's transaction.
+/// Turns records into steps, by following each session's transaction. The steps of a transaction that began before
+/// the trace have no place.
 #[derive(Default)]
 pub(crate) struct StepBuilder(BTreeMap<SessionId, Writes>);
 
@@ -122,17 +123,17 @@ impl StepBuilder {
     pub(crate) fn build(&mut self, instance: usize, record: TraceRecord) -> Step {
         let TraceRecord { sequence, time, connection, event, is_held } = record;
         let session = SessionId { instance, connection };
-        let mut writes = self.0.get(&session).cloned().unwrap_or_default();
+        if matches!(event, TraceEvent::Statement { follows_write: false, .. }) {
+            self.0.insert(session, Writes::default());
+        }
         let point = match &event {
-            TraceEvent::Statement { statement, follows_write, .. } => {
-                writes = if *follows_write { writes } else { Writes::default() };
-                Some(Position::Before(statement.clone()))
-            }
+            TraceEvent::Statement { statement, .. } => Some(Position::Before(statement.clone())),
             TraceEvent::Commit => Some(Position::BeforeCommit),
             TraceEvent::Committed(_) => Some(Position::AfterCommit),
             _ => None,
         };
-        let place = point.map(|point| ProgramPoint { writes, point });
+        let place =
+            point.zip(self.0.get(&session).cloned()).map(|(point, writes)| ProgramPoint { writes, point });
         if let Some(place) = &place {
             self.0.insert(session, place.begun_writes());
         }

@@ -622,13 +622,14 @@ impl Session {
             let _ = self.end_forwarded_transaction("ROLLBACK");
         }
         let txn = self.slot.lock().txn.take();
-        if self.faults.has_traced_transaction && txn.as_ref().is_some_and(|txn| txn.has_writes()) {
+        if self.faults.has_traced_transaction && txn.is_some() && !self.faults.writes.is_empty() {
             self.trace(TraceEvent::RolledBack);
         }
         drop(txn);
         self.engine.release_metadata_locks();
         self.transaction.end();
         self.faults.writes.clear();
+        self.faults.has_unobserved_writes = false;
     }
 
     fn completion(&self) -> StatementCompletion {

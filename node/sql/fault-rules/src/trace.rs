@@ -103,7 +103,7 @@ pub enum TraceEvent {
     Commit,
     /// Lists the tables that the transaction's statements have changed.
     Committed(Vec<TableName>),
-    /// A transaction with changes has been rolled back.
+    /// A transaction that had begun a write has been rolled back.
     RolledBack,
     /// The server has finished a client's request.
     Finished {

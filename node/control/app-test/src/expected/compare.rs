@@ -46,6 +46,23 @@ fn has_word(name: &str, words: &[&str]) -> bool {
     separated.to_lowercase().split('_').any(|word| words.contains(&word))
 }
 
+/// Returns the columns that may count attempts, and those for a text or a time that no run without faults sets.
+pub(super) fn doubtful_columns(table: &TableChanges, ids_vary: bool) -> BTreeSet<usize> {
+    let is_doubtful = |(index, column): &(usize, &Column)| match column.kind {
+        _ if column.is_primary => false,
+        ColumnKind::Integer => {
+            has_word(&column.name, &RETRY_WORDS) || !ids_vary && has_word(&column.name, &["id"])
+        }
+        ColumnKind::Fraction => false,
+        ColumnKind::Text | ColumnKind::Time => table
+            .rows
+            .iter()
+            .flatten()
+            .all(|row| !matches!(&row[*index], Cell::Value(text) if !text.is_empty())),
+    };
+    table.columns.iter().enumerate().filter(is_doubtful).map(|(index, _)| index).collect()
+}
+
 /// Returns each row's position and compared cells. An update of no compared column does not count.
 pub(super) fn compared_rows(
     table: &TableChanges,
@@ -197,7 +214,7 @@ impl Expected {
                 total.undecided.insert(name.table.clone());
                 result.differences.clear();
             }
-            let doubtful = self.doubtful_columns(expected[0]);
+            let doubtful = doubtful_columns(expected[0], self.ids_vary);
             if !result.differences.is_empty() && !doubtful.is_empty() {
                 let certain = pair.compare(&doubtful);
                 if certain.differences.is_empty() {
@@ -228,23 +245,6 @@ impl Expected {
         };
         total.undecided.extend(changes.0.keys().filter(is_new).map(|name| name.table.clone()));
         total
-    }
-
-    /// Returns the columns that may count attempts, and those for a text or a time that no run without faults sets.
-    fn doubtful_columns(&self, table: &TableChanges) -> BTreeSet<usize> {
-        let is_doubtful = |(index, column): &(usize, &Column)| match column.kind {
-            _ if column.is_primary => false,
-            ColumnKind::Integer => {
-                has_word(&column.name, &RETRY_WORDS) || !self.ids_vary && has_word(&column.name, &["id"])
-            }
-            ColumnKind::Fraction => false,
-            ColumnKind::Text | ColumnKind::Time => table
-                .rows
-                .iter()
-                .flatten()
-                .all(|row| !matches!(&row[*index], Cell::Value(text) if !text.is_empty())),
-        };
-        table.columns.iter().enumerate().filter(is_doubtful).map(|(index, _)| index).collect()
     }
 
     /// Returns whether a run has changed nothing that is compared.

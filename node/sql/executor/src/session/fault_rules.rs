@@ -35,6 +35,8 @@ pub(super) struct SessionFaults {
     pub(super) has_traced_transaction: bool,
     /// The open transaction's distinct writes.
     pub(super) writes: Vec<TracedStatement>,
+    /// Whether the open transaction had changes before the session was observed.
+    pub(super) has_unobserved_writes: bool,
     /// Set for the server's own retry of a statement or of its commit, which must not match again.
     is_statement_retry: bool,
     pub(super) is_commit_retry: bool,
@@ -98,6 +100,10 @@ impl Session {
 
     /// Brings the session's rules up to date for a statement that has just been planned.
     pub(super) fn load_fault_rules(&mut self, sql: &str, plan: &CachedPlan) -> SqlResult<()> {
+        if !self.faults.is_observed && self.is_traced() {
+            self.faults.has_unobserved_writes =
+                self.slot.lock().txn.as_ref().is_some_and(|txn| txn.has_writes());
+        }
         if self.faults.catalog_version != Some(self.catalog_at_plan)
             && self.faults.is_client
             && self.may_match(plan)
@@ -144,7 +150,8 @@ impl Session {
         let Some((event, verb, tables)) = classified else { return run(self) };
         let matching = self.matching_rules(event, &tables, &[&self.faults.statement]);
         let is_retry = std::mem::take(&mut self.faults.is_statement_retry);
-        let (text, follows_write) = (self.faults.statement.clone(), !self.faults.writes.is_empty());
+        let follows_write = !self.faults.writes.is_empty() || self.faults.has_unobserved_writes;
+        let text = self.faults.statement.clone();
         let statement = TracedStatement { text: text.clone(), verb, tables };
         let writes = &mut self.faults.writes;
         if verb.is_write() && !writes.contains(&statement) && writes.len() < WRITES_MAX {
