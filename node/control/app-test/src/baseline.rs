@@ -56,7 +56,7 @@ impl<'a> Baseline<'a> {
             }
         };
         first.require_success("without any fault, the command")?;
-        require_commits(&first, runner.has_command())?;
+        require_commits(&first, runner)?;
         let exists = |name: &str| {
             first.changes.0.iter().any(|(table, changes)| {
                 is_named(name, table, None)
@@ -98,6 +98,10 @@ impl<'a> Baseline<'a> {
     pub(crate) fn is_serial(&self) -> bool {
         !self.is_concurrent
             || self.plan.order.is_some() && self.runs.iter().all(|run| !run.schedule.has_overlap)
+    }
+
+    pub(crate) fn fewest_commits(&self) -> usize {
+        self.runs.iter().map(|run| run.trace.commits().count()).min().unwrap_or(0)
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -196,10 +200,16 @@ impl<'a> Baseline<'a> {
 }
 
 /// Refuses a program that commits nothing, and a test suite that commits only its own set-up.
-fn require_commits(run: &Run, has_command: bool) -> Result<(), TestError> {
+fn require_commits(run: &Run, runner: &Runner<'_>) -> Result<(), TestError> {
+    let has_command = runner.has_command();
     let refuse =
         |text: &str| Err(TestError::Untestable(format!("nothing was exercised, because the command {text}")));
     let Some(last_commit) = run.trace.commits().last() else {
+        if let Some(user) = &runner.traced_user {
+            return Err(TestError::Untestable(format!(
+                "nothing was exercised, because no session of --user {user} committed a write"
+            )));
+        }
         if !has_command {
             return Err(TestError::Untestable("nothing was exercised, because no client committed a write. Pass a command that sends traffic".into()));
         }

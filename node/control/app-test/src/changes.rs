@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use jiff::Timestamp;
 use node_sql_types::schema::TableName;
 
-use crate::data::{Column, Table, Tables};
+use crate::data::{Column, ColumnKind, Table, Tables};
+use crate::outline::outline;
 
 const VALUE_SHOWN_MAX: usize = 40;
 
@@ -61,10 +63,11 @@ fn to_cell(value: &Option<String>) -> Cell {
 
 impl Changes {
     /// With `is_relative`, an updated number appears as its difference, because the runs start from different data.
-    pub(crate) fn between(before: &Tables, after: &Tables, is_relative: bool) -> Self {
+    pub(crate) fn between(before: &Tables, after: &Tables, is_relative: bool, run_start: Timestamp) -> Self {
         let compare = |(name, table): (&TableName, &Table)| {
             let old = before.get(name).filter(|old| old.columns == table.columns);
-            (name.clone(), TableChanges::between(old.map_or(&[], |old| &old.rows), table, is_relative))
+            let changes = TableChanges::between(old.map_or(&[], |old| &old.rows), table, is_relative);
+            (name.clone(), changes.with_outlines(run_start))
         };
         Self(after.iter().map(compare).collect())
     }
@@ -129,6 +132,26 @@ impl TableChanges {
         }
     }
 
+    /// Appends a derived column for each text and time.
+    fn with_outlines(mut self, run_start: Timestamp) -> Self {
+        for (index, Column { name, kind, is_primary, .. }) in self.columns.clone().into_iter().enumerate() {
+            if is_primary || !matches!(kind, ColumnKind::Text | ColumnKind::Time) {
+                continue;
+            }
+            for row in self.rows.iter_mut().flatten() {
+                row.push(match &row[index] {
+                    Cell::Value(value) => Cell::Value(outline(kind, value, run_start)),
+                    other => other.clone(),
+                });
+            }
+            let (is_auto_increment, is_unique, outline_of) = (false, false, Some(index));
+            self.columns.push(Column { name, kind, is_auto_increment, is_primary, is_unique, outline_of });
+            self.initial_sums.push(0.0);
+            self.added_sums.push(0.0);
+        }
+        self
+    }
+
     pub(crate) fn rows(&self, change: Change) -> &[Row] {
         &self.rows[change as usize]
     }
@@ -140,6 +163,7 @@ impl TableChanges {
     /// Returns a line such as `updated orders (id=1, status='paid')`.
     pub(crate) fn describe_row(&self, name: &TableName, change: Change, row: &Row) -> String {
         let describe = |(column, cell): (&Column, &Cell)| match cell {
+            _ if column.outline_of.is_some() => None,
             Cell::Unchanged => None,
             Cell::Null => Some(format!("{}=NULL", column.name)),
             Cell::Value(text) if column.is_number() => Some(format!("{}={text}", column.name)),

@@ -1,12 +1,14 @@
 //! Reads all tables and evaluates the checks, in one snapshot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use mysql::Conn;
 use node_setup::sql::{RawRow, SqlError, execute, for_each_row, query, quote_name};
 use node_sql_types::schema::TableName;
 
+const ER_BAD_DB_ERROR: u16 = 1049;
+const ER_NO_SUCH_TABLE: u16 = 1146;
 const USER_DATABASES: &str =
     "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'borealis_operator')";
 
@@ -41,6 +43,8 @@ pub(crate) struct Column {
     pub(crate) is_auto_increment: bool,
     pub(crate) is_primary: bool,
     pub(crate) is_unique: bool,
+    /// Set for a column that is derived from another one. See [`crate::outline`].
+    pub(crate) outline_of: Option<usize>,
 }
 
 impl Column {
@@ -67,21 +71,38 @@ fn to_text(bytes: Vec<u8>) -> String {
     })
 }
 
-pub(crate) fn read(
-    session: &mut Conn,
-    database: &str,
-    checks: &[String],
-    has_rows: bool,
-) -> Result<Data, SqlError> {
+/// What to read.
+#[derive(Clone)]
+pub(crate) struct DataRequest {
+    /// The default database of the checks.
+    pub(crate) database: String,
+    pub(crate) checks: Vec<String>,
+    /// `None` selects all databases.
+    pub(crate) databases: Option<BTreeSet<String>>,
+    /// The tables that a run has changed. One that the account cannot read would silently be left out.
+    pub(crate) required: BTreeSet<TableName>,
+}
+
+pub(crate) fn read(session: &mut Conn, request: &DataRequest) -> Result<Data, SqlError> {
+    let DataRequest { database, checks, databases, required } = request;
+    for TableName { database, table } in required {
+        match execute(
+            session,
+            &format!("SELECT * FROM {}.{} LIMIT 0", quote_name(database), quote_name(table)),
+        ) {
+            Ok(()) | Err(SqlError::Server { code: ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE, .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
     // The program may have dropped the database. A check that needs it then says so.
     _ = execute(session, &format!("USE {}", quote_name(database)));
     execute(session, "START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT")?;
-    let tables = if has_rows { read_tables(session)? } else { Tables::new() };
+    let tables = read_tables(session, databases.as_ref())?;
     let checks = checks.iter().map(|check| evaluate(session, check)).collect::<Result<_, _>>()?;
     execute(session, "ROLLBACK").map(|()| Data { tables, checks })
 }
 
-fn read_tables(session: &mut Conn) -> Result<Tables, SqlError> {
+fn read_tables(session: &mut Conn, databases: Option<&BTreeSet<String>>) -> Result<Tables, SqlError> {
     let select = |columns: &str, view: &str, rest: &str| {
         format!(
             "SELECT table_schema, table_name{columns} FROM information_schema.{view} WHERE {USER_DATABASES} {rest}"
@@ -90,6 +111,7 @@ fn read_tables(session: &mut Conn) -> Result<Tables, SqlError> {
     let names = query(session, &select("", "tables", "AND table_type = 'BASE TABLE'"))?;
     let mut tables: Tables = names
         .into_iter()
+        .filter(|[database, _]| databases.is_none_or(|selected| selected.contains(database)))
         .map(|[database, table]| (TableName { database, table }, Table::default()))
         .collect();
     let columns =
@@ -98,7 +120,14 @@ fn read_tables(session: &mut Conn) -> Result<Tables, SqlError> {
         if let Some(table) = tables.get_mut(&TableName { database, table }) {
             let (kind, is_auto_increment) = (classify(&data_type), extra.contains("auto_increment"));
             let (is_primary, is_unique) = (key == "PRI", key == "UNI");
-            table.columns.push(Column { name, kind, is_auto_increment, is_primary, is_unique });
+            table.columns.push(Column {
+                name,
+                kind,
+                is_auto_increment,
+                is_primary,
+                is_unique,
+                outline_of: None,
+            });
         }
     }
     for (TableName { database, table }, Table { columns, rows }) in &mut tables {

@@ -14,7 +14,7 @@ use tempfile::NamedTempFile;
 use crate::links::{Links, with_links};
 use crate::runner::{Action, Exit, Injection, Invocation, Program, RunPlan, Runner};
 use crate::scheduler::{BLOCKED_TIME, Schedule, Scheduler};
-use crate::trace::{Position, SessionId, Step, StepBuilder, Trace};
+use crate::trace::{SessionId, Step, StepBuilder, Trace};
 use crate::{Cluster, TestError};
 
 const TICK: Duration = Duration::from_millis(5);
@@ -26,6 +26,8 @@ const WATCH_TIMES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(
 /// After the command, an application may finish its work in the background. It is done once it is quiet for the first
 /// time, or after the second.
 const SETTLE_TIMES: [Duration; 2] = [Duration::from_millis(150), Duration::from_secs(2)];
+/// How long an application may take to react to the command or to a fault.
+const REACTION_TIME: Duration = Duration::from_secs(3);
 /// How long a commit waits for a replica that is being added.
 const REPLICA_START_TIME: Duration = Duration::from_secs(2);
 
@@ -220,7 +222,7 @@ impl<'a> Supervisor<'a, '_> {
             exits.push(self.complete(rival, Some(process))?);
         }
         if !self.runner.platform.is_temporary() {
-            self.wait_for_application()?;
+            self.wait_for_application(exits.iter().all(|exit| *exit == Exit::Success))?;
         }
         Ok(exits)
     }
@@ -274,7 +276,7 @@ impl<'a> Supervisor<'a, '_> {
     }
 
     /// Waits for an application that outlives the command.
-    fn wait_for_application(&mut self) -> Result<(), TestError> {
+    fn wait_for_application(&mut self, has_succeeded: bool) -> Result<(), TestError> {
         let is_watching =
             self.plan.programs.iter().any(|it| matches!(it.invocation, Invocation::ExistingTraffic));
         self.deadline = self.deadline.min(Instant::now() + self.plan.recovery_timeout);
@@ -285,7 +287,20 @@ impl<'a> Supervisor<'a, '_> {
             };
             Ok(this.held.is_none() && (!is_watching || this.trace.fault.is_none() || commit.is_some()))
         })?;
-        if is_watching { Ok(()) } else { self.wait_until_quiet() }
+        if is_watching {
+            return Ok(());
+        }
+        // An application that has accepted the work may still be retrying it in the background.
+        let began = Instant::now();
+        self.follow_until(|this| {
+            let later = this.trace.fault.map(|fault| &this.trace.steps[fault + 1..]);
+            let is_silent = later.is_some_and(|steps| steps.iter().all(|step| step.place.is_none()));
+            let commits = this.trace.commits().count();
+            let awaits_start =
+                (is_silent || commits == 0 && !this.plan.is_script) && began.elapsed() < REACTION_TIME;
+            Ok(!has_succeeded || !awaits_start && commits >= this.plan.expected_commits)
+        })?;
+        self.wait_until_quiet()
     }
 
     fn wait_until_quiet(&mut self) -> Result<(), TestError> {
@@ -383,6 +398,7 @@ impl<'a> Supervisor<'a, '_> {
                     self.resume(&step, disconnect());
                 }
             }
+            Action::Delay(_) => {}
             Action::Hang => self.deadline = now + self.plan.recovery_timeout,
             Action::AddReplicas => {
                 self.down
@@ -399,7 +415,7 @@ impl<'a> Supervisor<'a, '_> {
         if matches!(injection.action, Action::Hang | Action::TakeDown) {
             self.scheduler.iter_mut().for_each(Scheduler::end_turn);
         }
-        if matches!(injection.action, Action::Hang | Action::AddReplicas) {
+        if matches!(injection.action, Action::Hang | Action::AddReplicas | Action::Delay(_)) {
             self.held = Some((step.clone(), now));
         }
         self.trace.fault = Some(self.trace.push(step));
@@ -423,6 +439,7 @@ impl<'a> Supervisor<'a, '_> {
                 waited > REPLICA_START_TIME
                     || self.down.iter().all(|replica| self.links.is_attached(*replica))
             }
+            Some(Action::Delay(time)) => waited > *time,
             Some(Action::Race { time, .. }) => {
                 self.rival.as_mut().map_or(Ok(None), Process::exit)?.is_some()
                     || self.running.is_some_and(|(_, since)| since.elapsed() > 2 * BLOCKED_TIME)
@@ -432,7 +449,7 @@ impl<'a> Supervisor<'a, '_> {
         };
         if let Some((step, _)) = self.held.take_if(|_| is_over) {
             self.resume(&step, ResumeAction::Continue);
-            if step.place.as_ref().is_some_and(|place| place.point != Position::AfterCommit) {
+            if self.trace.fault.is_none() {
                 self.trace.fault = Some(self.trace.push(step));
             }
         }

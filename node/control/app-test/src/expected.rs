@@ -165,6 +165,9 @@ impl Learning<'_> {
             Vec::from_iter((0..columns.len()).filter(|index| !self.is_ignored(name, Some(&columns[*index]))));
         order.sort_by_key(|index| (!columns[*index].is_primary, !columns[*index].is_unique));
         for &index in &order {
+            if columns[index].outline_of.is_some_and(|source| precisions[source] == Precision::Value) {
+                continue;
+            }
             let is_generated = change == Change::Inserted && self.is_unverified_id(&columns[index]);
             let candidates = [Precision::Value, Precision::Presence, Precision::Nothing];
             for precision in candidates.into_iter().skip(usize::from(is_generated)) {
@@ -175,15 +178,23 @@ impl Learning<'_> {
                 }
             }
         }
-        // A program that picks its rows at random may pick one twice, so even their number varies.
+        // A program that adds to random rows may pick one twice, so only the sums can be compared.
         let picks_rows =
             order.iter().any(|index| columns[*index].is_primary && precisions[*index] != Precision::Value);
-        if change == Change::Updated && picks_rows && !self.is_concurrent {
+        let adds = |index: &usize| {
+            let column = &columns[*index];
+            column.is_number()
+                && !column.is_primary
+                && runs[0].iter().any(|row| row[*index] != Cell::Unchanged)
+        };
+        if change == Change::Updated && picks_rows && !self.is_concurrent && order.iter().any(adds) {
             return None;
         }
         let aggregate = |(index, column): (usize, &Column)| match precisions[index] {
             Precision::Value => Aggregate::Nothing,
-            _ if !order.contains(&index) || self.is_unverified_id(column) => Aggregate::Nothing,
+            _ if !order.contains(&index) || column.outline_of.is_some() || self.is_unverified_id(column) => {
+                Aggregate::Nothing
+            }
             _ => self.aggregate(&runs, &precisions, index, column),
         };
         Some(Group { aggregates: columns.iter().enumerate().map(aggregate).collect(), precisions })
@@ -287,7 +298,9 @@ fn find_references(controls: &[&Changes], learning: Learning<'_>) -> Vec<Referen
     };
     let sources = varying(&[Change::Inserted, Change::Updated]);
     sources
-        .filter(|(_, column)| !column.is_auto_increment && column.kind != ColumnKind::Time)
+        .filter(|(_, column)| {
+            !column.is_auto_increment && column.kind != ColumnKind::Time && column.outline_of.is_none()
+        })
         .filter_map(explain)
         .collect()
 }
@@ -361,14 +374,48 @@ impl Expected {
         varying.map(|(column, _)| column.name.as_str()).collect()
     }
 
+    /// Returns the columns that the program updates to values of which nothing is expected, unless they are ignored.
+    /// A lost or repeated update of such a column is invisible.
+    pub(crate) fn unverified_updates(&self, is_selected: impl Fn(&TableName) -> bool) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for (name, table) in self.tables.iter().filter(|(name, _)| is_selected(name)) {
+            let (first, group) = (&self.resolved.0[name], table.groups[Change::Updated as usize].as_ref());
+            let has_value = |index: usize| {
+                first
+                    .rows(Change::Updated)
+                    .iter()
+                    .any(|row| matches!(&row[index], Cell::Value(text) if !text.is_empty()))
+            };
+            let is_compared = |index: usize| {
+                let is_expected = |group: &Group| {
+                    group.precisions[index] == Precision::Value
+                        || matches!(group.aggregates[index], Aggregate::Values(_))
+                };
+                has_value(index) && (table.stable_sums[index] || group.is_some_and(is_expected))
+            };
+            for (index, column) in
+                first.columns.iter().enumerate().filter(|(_, it)| !it.is_primary && it.outline_of.is_none())
+            {
+                let outline = first.columns.iter().position(|other| other.outline_of == Some(index));
+                let is_ignored = self.ignored.iter().any(|it| is_named(it, name, Some(&column.name)));
+                if has_value(index) && !is_ignored && !is_compared(index) && !outline.is_some_and(is_compared)
+                {
+                    names.insert(format!("{}.{}", name.table, column.name));
+                }
+            }
+        }
+        names
+    }
+
     /// Returns the columns that the program changes, but whose values are not compared row by row.
     pub(crate) fn uncompared_columns(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for (name, first) in &self.first.0 {
             for change in Change::ALL {
                 let group = self.tables.get(name).and_then(|table| table.groups[change as usize].as_ref());
-                let is_uncompared = |(index, _): &(usize, &Column)| {
-                    first.rows(change).iter().any(|row| row[*index] != Cell::Unchanged)
+                let is_uncompared = |(index, column): &(usize, &Column)| {
+                    column.outline_of.is_none()
+                        && first.rows(change).iter().any(|row| row[*index] != Cell::Unchanged)
                         && group.is_none_or(|group| group.precisions[*index] != Precision::Value)
                 };
                 let columns = first.columns.iter().enumerate().filter(is_uncompared);

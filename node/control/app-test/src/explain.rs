@@ -7,7 +7,8 @@ use crate::trace::{SessionId, Step, Trace};
 
 const STATEMENT_SHOWN_MAX: usize = 160;
 const AFTER_FAULT_LINES: usize = 6;
-const INTERLEAVING_LINES: usize = 24;
+const TURN_LINES: usize = 9;
+const INTERLEAVING_LINES: usize = 45;
 /// The keys under which Rails and sqlcommenter send a file and a line.
 const LOCATION_KEYS: [&str; 4] = ["source_location", "file", "line", "source"];
 
@@ -36,15 +37,20 @@ pub(crate) fn source_of(trace: &Trace, index: usize) -> Option<String> {
     comments.next()?.as_deref().map(location)
 }
 
+/// Shortens a long statement. An ORM's list of columns goes first, because the tables and the condition follow it.
+fn abbreviate(text: &str) -> String {
+    let from =
+        text.split_once(" FROM ").filter(|_| text.len() > STATEMENT_SHOWN_MAX && text.starts_with("SELECT "));
+    let text = from.map_or_else(|| text.to_owned(), |(_, rest)| format!("SELECT … FROM {rest}"));
+    let start: String = text.chars().take(STATEMENT_SHOWN_MAX).collect();
+    if start.len() < text.len() { start + "…" } else { start }
+}
+
 fn describe_step(step: &Step) -> Option<String> {
     Some(match &step.event {
         TraceEvent::Statement { statement, comment, .. } => {
-            let text: String = statement.text.chars().take(STATEMENT_SHOWN_MAX).collect();
-            let rest = if text.len() < statement.text.len() { "…" } else { "" };
-            format!(
-                "{text}{rest}{}",
-                comment.as_deref().map(|it| format!("  -- {}", location(it))).unwrap_or_default()
-            )
+            let source = comment.as_deref().map(|it| format!("  -- {}", location(it)));
+            abbreviate(&statement.text) + &source.unwrap_or_default()
         }
         TraceEvent::Committed(_) => "COMMIT".to_owned(),
         TraceEvent::RolledBack => "ROLLBACK".to_owned(),
@@ -72,7 +78,7 @@ pub(crate) fn describe_steps<'a>(run: &Execution, steps: impl Iterator<Item = &'
 
 fn shorten(mut lines: Vec<String>, max: usize) -> Vec<String> {
     if lines.len() > max {
-        let omitted = max * 2 / 3..lines.len() - max / 3;
+        let omitted = max / 3..lines.len() - max / 2;
         lines.splice(omitted.clone(), [format!("… {} more", omitted.len())]);
     }
     lines
@@ -105,7 +111,9 @@ pub(crate) fn interleaving(run: &Execution) -> Vec<String> {
             break;
         }
     }
-    shorten(describe_steps(run, trace.steps[start..=end].iter()), INTERLEAVING_LINES)
+    let lines = describe_steps(run, trace.steps[start..=end].iter());
+    let turns = lines.chunk_by(|one, next| one.split(':').next() == next.split(':').next());
+    shorten(turns.flat_map(|turn| shorten(turn.to_vec(), TURN_LINES)).collect(), INTERLEAVING_LINES)
 }
 
 #[cfg(test)]

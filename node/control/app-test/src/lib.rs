@@ -19,6 +19,7 @@ mod explain;
 mod interruption;
 mod junit;
 mod links;
+mod outline;
 mod platform;
 mod races;
 mod report;

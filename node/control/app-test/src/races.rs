@@ -234,7 +234,7 @@ fn judge_threads(runner: &Runner<'_>, baseline: &Baseline<'_>, expected: &Expect
         None => (!is_visible).then(|| "The transaction leaves no data that can be compared".to_owned()),
     };
     doubt.map_or_else(
-        || Verdict::matching(&comparison),
+        || Verdict::matching(&comparison).unless_unverified(&judge.unverified_updates(|_| true)),
         |text| Verdict::new(Outcome::CannotJudge, text + ". Pass --check."),
     )
 }
@@ -248,7 +248,12 @@ pub(crate) struct Rivalry<'a> {
 }
 
 /// The program that is held, and where.
-pub(crate) type HeldProgram = (usize, ProgramPoint);
+#[derive(Clone)]
+pub(crate) struct HeldProgram {
+    program: usize,
+    place: ProgramPoint,
+    ordinal: usize,
+}
 
 impl<'a> Rivalry<'a> {
     pub(crate) fn learn(runner: &'a Runner<'a>, programs: [&'a Program; 2]) -> Result<Self, TestError> {
@@ -280,7 +285,15 @@ impl<'a> Rivalry<'a> {
             (&run.trace, run.trace.steps.iter().enumerate().take(run.steps_of_first_program))
         };
         let places = |program| Vec::from_iter(alone(program).1.filter_map(|(_, step)| step.place.as_ref()));
-        let mut races = Vec::new();
+        let (mut races, mut written) = (Vec::new(), BTreeSet::new());
+        for run in self.orders.iter().map(|(_, baseline)| baseline.first()) {
+            let statements = run.trace.steps.iter().filter_map(Step::statement);
+            written.extend(statements.filter(|it| it.verb != Verb::Select).flat_map(|it| &it.tables));
+            // Triggers and cascades change tables that no statement names.
+            let changed =
+                run.changes.0.iter().filter(|(_, table)| table.rows.iter().any(|rows| !rows.is_empty()));
+            written.extend(changed.map(|(name, _)| name));
+        }
         for program in 0..if places(0) == places(1) { 1 } else { 2 } {
             let ((trace, steps), mut seen) = (alone(program), BTreeSet::new());
             let last_commit = steps
@@ -288,16 +301,27 @@ impl<'a> Rivalry<'a> {
                 .filter(|(_, step)| step.is_commit())
                 .last()
                 .map_or(usize::MAX, |(index, _)| index);
-            let steps = steps.filter_map(|(index, step)| Some((index, step.place.as_ref()?)));
+            let steps = Vec::from_iter(steps.filter_map(|(index, step)| Some((index, step.place.as_ref()?))));
             let suffix = [", with --race in between", " of --race, with the command in between"][program];
-            // Holding the first statement gives a serial order.
-            for (index, place) in steps
-                .skip(1)
-                .filter(|(index, place)| *index < last_commit && place.point != Position::AfterCommit)
-            {
-                if seen.insert(place) {
+            for (&(_, previous), &(index, place)) in steps.iter().zip(steps.iter().skip(1)) {
+                // After a statement on tables that never change, a hold has the same effect as before it.
+                let matters = previous
+                    .statement()
+                    .is_none_or(|it| it.tables.iter().any(|table| written.contains(table)));
+                if matters
+                    && index < last_commit
+                    && place.point != Position::AfterCommit
+                    && seen.insert(place)
+                {
                     let label = label(self.runner, trace, index, &format!("{name}\n{program}\n"), suffix);
-                    races.push(Race { label, schedule: (program, place.clone()) });
+                    races.push(Race {
+                        label,
+                        schedule: HeldProgram {
+                            program,
+                            place: place.clone(),
+                            ordinal: trace.ordinal(index),
+                        },
+                    });
                 }
             }
         }
@@ -310,13 +334,12 @@ impl<'a> Rivalry<'a> {
     }
 
     fn run(&mut self, race: &Race<HeldProgram>, has_one_writer: bool) -> Result<(Verdict, Run), TestError> {
-        let ((held, place), runner) = (race.schedule.clone(), self.runner);
+        let (HeldProgram { program: held, place, ordinal }, runner) = (race.schedule.clone(), self.runner);
         let serial = self.orders[held].1.first();
-        let is_first = serial.trace.steps.iter().find_map(|step| step.place.as_ref()) == Some(&place);
         let action =
             Action::Race { rival: self.programs[1 - held], time: 2 * serial.duration + RIVAL_TIME_MARGIN };
         let run = runner.run(&RunPlan {
-            injection: Some(Injection { place, ordinal: usize::from(is_first), action }),
+            injection: Some(Injection { place, ordinal, action }),
             timeout: 5 * serial.duration + runner.options.recovery_timeout(),
             retries: runner.retries(),
             has_one_writer,
@@ -389,7 +412,7 @@ impl<'a> Rivalry<'a> {
                 Outcome::CannotJudge,
                 "The commands leave no data that can be compared. Pass --check.",
             ),
-            false => Verdict::matching(&comparison),
+            false => Verdict::matching(&comparison).unless_unverified(&judge.unverified_updates(|_| true)),
         }
     }
 }

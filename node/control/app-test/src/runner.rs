@@ -1,5 +1,6 @@
 //! One run: it gets a cluster with the initial data, executes a plan, and reads what has changed.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -8,9 +9,10 @@ use std::time::{Duration, Instant};
 use crds::cluster::ClusterMode;
 use node_setup::sql::{SqlError, execute};
 use node_sql_types::faults::FaultRule;
+use node_sql_types::schema::TableName;
 
 use crate::changes::Changes;
-use crate::data::{self, CheckResult, Data};
+use crate::data::{self, CheckResult, Data, DataRequest};
 use crate::execution::{self, Execution};
 use crate::links::{READY_TIMEOUT, is_replica};
 use crate::scheduler::{Order, Preemption};
@@ -49,6 +51,8 @@ pub(crate) enum Action<'a> {
     /// The replicas are down from the start, until here.
     AddReplicas,
     DiscardCommit,
+    /// Only holds the session for this long.
+    Delay(Duration),
     /// Holds the session while another program runs, for at most `time`.
     Race {
         rival: &'a Program,
@@ -79,6 +83,10 @@ pub(crate) struct RunPlan<'a> {
     pub(crate) injection: Option<Injection<'a>>,
     pub(crate) replica_lag: Duration,
     pub(crate) skipped_ids: u64,
+    /// On a running cluster, the application may still be retrying until it has this many commits.
+    pub(crate) expected_commits: usize,
+    /// Whether the program only prepares the data.
+    pub(crate) is_script: bool,
     /// Whether all of the programs' URLs lead to the first writer.
     pub(crate) has_one_writer: bool,
 }
@@ -110,6 +118,8 @@ pub(crate) struct Runner<'a> {
     pub(crate) reset: Option<String>,
     /// The data with which every temporary cluster starts.
     pub(crate) initial: OnceLock<Arc<Data>>,
+    /// The databases that the program uses on a running cluster. Other applications may change the others.
+    pub(crate) databases: OnceLock<BTreeSet<String>>,
 }
 
 impl Runner<'_> {
@@ -138,7 +148,8 @@ impl Runner<'_> {
         subject: &str,
     ) -> Result<(), TestError> {
         let program = Program { invocation: Invocation::Shell(script.to_owned()), writer: 0 };
-        execution::execute(self, cluster, &self.plan(&[&program]))?.require_success(subject)
+        execution::execute(self, cluster, &RunPlan { is_script: true, ..self.plan(&[&program]) })?
+            .require_success(subject)
     }
 
     pub(crate) fn run(&self, plan: &RunPlan<'_>) -> Result<Run, TestError> {
@@ -150,27 +161,38 @@ impl Runner<'_> {
         }
         let before = match self.initial.get() {
             Some(data) => data.clone(),
-            None => Arc::new(self.read_data(&*cluster)?),
+            None => Arc::new(self.read_data(&*cluster, BTreeSet::new())?),
         };
         if self.platform.is_temporary() {
             self.initial.get_or_init(|| before.clone());
         }
-        let execution = execution::execute(self, &*cluster, plan)?;
-        let after = self.read_data(&*cluster)?;
-        let changes = Changes::between(&before.tables, &after.tables, !self.resets_data());
+        let (started_at, execution) = (jiff::Timestamp::now(), execution::execute(self, &*cluster, plan)?);
+        if !self.platform.is_temporary() {
+            let tables =
+                execution.trace.steps.iter().filter_map(|step| step.statement()).flat_map(|it| &it.tables);
+            self.databases.get_or_init(|| tables.map(|name| name.database.clone()).collect());
+        }
+        let changed =
+            execution.trace.commits().flat_map(|commit| commit.changed).filter(|_| self.has_command());
+        let after = self.read_data(&*cluster, changed.cloned().collect())?;
+        let changes = Changes::between(&before.tables, &after.tables, !self.resets_data(), started_at);
         Ok(Run { execution, changes, before, checks: after.checks, wall_time: began.elapsed() })
     }
 
     /// Reads from any writer, and waits for a failover that is in progress.
-    fn read_data(&self, cluster: &dyn Cluster) -> Result<Data, TestError> {
+    fn read_data(&self, cluster: &dyn Cluster, required: BTreeSet<TableName>) -> Result<Data, TestError> {
+        let request = DataRequest {
+            database: cluster.endpoints().database.clone(),
+            checks: self.options.checks.clone(),
+            databases: if self.has_command() { self.databases.get().cloned() } else { Some(BTreeSet::new()) },
+            required,
+        };
         let deadline = Instant::now() + READY_TIMEOUT;
         let mut failure = SqlError::Connection("no instance is a writer".into());
         for instance in cluster.instances().iter().cycle().take_while(|_| Instant::now() < deadline) {
             let result = match cluster.connect(instance) {
                 Ok(mut session) => {
-                    let (mode, has_rows) = (self.platform.mode(), self.has_command());
-                    let (database, checks) =
-                        (cluster.endpoints().database.clone(), self.options.checks.clone());
+                    let (mode, request) = (self.platform.mode(), request.clone());
                     self.interruption.interruptible(move || {
                         if mode == ClusterMode::MultiMaster {
                             execute(
@@ -180,7 +202,7 @@ impl Runner<'_> {
                         } else if is_replica(&mut session)? {
                             return Ok(None);
                         }
-                        data::read(&mut session, &database, &checks, has_rows).map(Some)
+                        data::read(&mut session, &request).map(Some)
                     })?
                 }
                 Err(error) => Err(error),

@@ -19,6 +19,8 @@ use crate::{Cluster, Interruption, Platform, TestError, TestOptions};
 
 /// Without `--jobs`, scenarios run in parallel if they would take longer than this.
 const SERIAL_TIME_MAX: Duration = Duration::from_secs(120);
+/// Long enough to change a duration in seconds, and short enough for most clients' timeouts.
+const DELAY: Duration = Duration::from_millis(1_200);
 const JOBS_MAX: usize = 8;
 
 pub struct Test<'a> {
@@ -80,7 +82,16 @@ impl<'a> Test<'a> {
     {
         let (options, timeout, traced_user, reset) =
             (self.options, self.timeout, self.traced_user.clone(), self.reset.clone());
-        Runner { platform, options, interruption, timeout, traced_user, reset, initial: OnceLock::new() }
+        Runner {
+            platform,
+            options,
+            interruption,
+            timeout,
+            traced_user,
+            reset,
+            initial: OnceLock::new(),
+            databases: OnceLock::new(),
+        }
     }
 
     pub fn run_on(&mut self, platform: &dyn Platform) -> Result<(), TestError> {
@@ -349,6 +360,7 @@ fn test_scenario(runner: &Runner<'_>, baseline: &RwLock<&mut Baseline<'_>>, scen
         + if fault == Fault::Failover { runner.platform.failover_delay() } else { Duration::ZERO };
     let recovery_timeout = runner.options.recovery_timeout() + delay;
     let (control, timeout) = (known.plan.clone(), 3 * known.first().duration + recovery_timeout);
+    let expected_commits = known.fewest_commits();
     drop(known);
     let (injection, order) = (scenario.injection.clone(), control.order.filter(|_| runner.has_command()));
     let plan = RunPlan {
@@ -357,6 +369,7 @@ fn test_scenario(runner: &Runner<'_>, baseline: &RwLock<&mut Baseline<'_>>, scen
         replica_lag,
         timeout,
         recovery_timeout,
+        expected_commits,
         retries: runner.retries(),
         ..control.clone()
     };
@@ -365,23 +378,52 @@ fn test_scenario(runner: &Runner<'_>, baseline: &RwLock<&mut Baseline<'_>>, scen
         // The application's first request after such a fault may still meet a dead connection.
         runner.run(&control)?;
     }
-    let judge = |baseline: &Baseline<'_>, expected: &_| {
-        Judge { runner, baseline, expected, run: &run }.scenario(scenario)
-    };
-    loop {
+    Ok((confirm(runner, baseline, scenario, &run)?, Some(run)))
+}
+
+/// Judges a run. Before it reports wrong data, it looks for a run without a fault that has the same data.
+fn confirm(
+    runner: &Runner<'_>,
+    baseline: &RwLock<&mut Baseline<'_>>,
+    scenario: &Scenario,
+    run: &Run,
+) -> Result<Verdict, TestError> {
+    let judge =
+        |baseline: &Baseline<'_>, expected: &_| Judge { runner, baseline, expected, run }.scenario(scenario);
+    let (known, verdict) = loop {
         let known = baseline.read();
         let (verdict, controls) = (judge(&known, &known.expected), known.runs.len());
-        if !verdict.depends_on_baseline || known.is_complete() {
-            let verdict = match verdict.depends_on_baseline && plan.order.is_some() {
-                true => judge(&known, &races::expect_reordered(runner, &known, &run, true)?),
-                false => verdict,
-            };
-            return Ok((verdict, Some(run)));
+        if !verdict.depends_on_baseline {
+            return Ok(verdict);
+        } else if known.is_complete() {
+            break (known, verdict);
         }
         drop(known);
         let mut known = baseline.write();
         if known.runs.len() == controls {
             known.add_control()?;
         }
+    };
+    if known.plan.order.is_some() && runner.has_command() {
+        return Ok(judge(&known, &races::expect_reordered(runner, &known, run, true)?));
     }
+    let was_slow =
+        run.duration > known.runs[1].duration + DELAY / 2 && verdict.problem == Some(Problem::WrongData);
+    let Some(injection) = scenario.injection.clone().filter(|_| was_slow) else { return Ok(verdict) };
+    let injection = Some(Injection { action: Action::Delay(DELAY), ..injection });
+    let delayed = runner.run(&RunPlan { injection, ..known.plan.clone() })?;
+    if !delayed.has_succeeded()
+        || delayed.is_fault_abandoned()
+        || judge(&known, &known.learn_with(&[delayed])).is_finding()
+    {
+        return Ok(verdict);
+    }
+    let text =
+        format!("{} A mere delay changes this too. If it is a duration, pass --ignore.", verdict.message);
+    Ok(Verdict {
+        outcome: Outcome::CannotJudge,
+        problem: None,
+        message: text.replace("Wrong data: ", ""),
+        ..verdict
+    })
 }

@@ -1,9 +1,10 @@
 //! Decides what a program did wrong in a scenario, or why that cannot be decided.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use node_fault_rules::trace::{TraceEvent, TracedStatement, Verb};
+use node_sql_types::schema::TableName;
 use serde::Serialize;
 
 use crate::baseline::Baseline;
@@ -112,6 +113,20 @@ impl Verdict {
         Self { judged: true, ..Self::new(Outcome::CannotJudge, text).with_rows(comparison) }
     }
 
+    /// Withdraws a pass if it would not have shown a lost or repeated update of these columns.
+    pub(crate) fn unless_unverified(self, columns: &BTreeSet<String>) -> Self {
+        if self.outcome != Outcome::Passed || columns.is_empty() {
+            return self;
+        }
+        let names = Vec::from_iter(columns.iter().cloned());
+        let text = format!(
+            "A lost or repeated update of {} would not show, because the values vary without faults too. Pass --check, or --ignore {}",
+            names.join(" and "),
+            names.join(",")
+        );
+        Self { judged: true, ..Self::new(Outcome::CannotJudge, text) }
+    }
+
     /// The verdict for a command that has failed without leaving data that is certainly wrong.
     pub(crate) fn error(message: String, judged: bool) -> Self {
         let doubt = " Cannot judge whether it stopped halfway through an operation: pass --check or --retry.";
@@ -185,8 +200,19 @@ impl Judge<'_> {
             Some(verdict) => verdict,
             None if !run.has_succeeded() => self.failed_command(scenario, writes, &comparison),
             None if scenario.evidence == Evidence::Nothing => Verdict::new(Outcome::CannotJudge, NO_EVIDENCE),
-            None => self.stale_check().unwrap_or_else(|| Verdict::matching(&comparison)),
+            None => self.stale_check().unwrap_or_else(|| {
+                let has_same_commits =
+                    run.trace.commit_counts() == self.baseline.first().trace.commit_counts();
+                let unverified =
+                    self.unverified_updates(|table| !has_same_commits && tables.contains(&table));
+                Verdict::matching(&comparison).unless_unverified(&unverified)
+            }),
         }
+    }
+
+    /// With a check, the user has said what matters.
+    pub(crate) fn unverified_updates(&self, is_selected: impl Fn(&TableName) -> bool) -> BTreeSet<String> {
+        self.expected.unverified_updates(|table| self.run.checks.is_empty() && is_selected(table))
     }
 
     /// A check that is false at the start describes the result, so it applies only to a run that has succeeded.

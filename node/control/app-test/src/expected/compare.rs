@@ -54,11 +54,9 @@ pub(super) fn doubtful_columns(table: &TableChanges, ids_vary: bool) -> BTreeSet
             has_word(&column.name, &RETRY_WORDS) || !ids_vary && has_word(&column.name, &["id"])
         }
         ColumnKind::Fraction => false,
-        ColumnKind::Text | ColumnKind::Time => table
-            .rows
-            .iter()
-            .flatten()
-            .all(|row| !matches!(&row[*index], Cell::Value(text) if !text.is_empty())),
+        ColumnKind::Text | ColumnKind::Time => table.rows.iter().flatten().all(
+            |row| !matches!(&row[column.outline_of.unwrap_or(*index)], Cell::Value(text) if !text.is_empty()),
+        ),
     };
     table.columns.iter().enumerate().filter(is_doubtful).map(|(index, _)| index).collect()
 }
@@ -214,7 +212,13 @@ impl Expected {
                 total.undecided.insert(name.table.clone());
                 result.differences.clear();
             }
-            let doubtful = doubtful_columns(expected[0], self.ids_vary);
+            let mut doubtful = doubtful_columns(expected[0], self.ids_vary);
+            // A retry only raises a count of attempts.
+            doubtful.retain(|index| {
+                !model.stable_sums[*index]
+                    || actual[0].added_sums[*index] >= expected[0].added_sums[*index]
+                    || !has_word(&expected[0].columns[*index].name, &RETRY_WORDS)
+            });
             if !result.differences.is_empty() && !doubtful.is_empty() {
                 let certain = pair.compare(&doubtful);
                 if certain.differences.is_empty() {

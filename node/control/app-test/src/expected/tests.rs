@@ -21,6 +21,7 @@ fn table(header: &str, rows: &[String]) -> Table {
         is_auto_increment: word == "#id",
         is_primary: index == 0,
         is_unique: false,
+        outline_of: None,
     };
     let row = |row: &String| row.split(' ').map(|it| (it != "NULL").then(|| it.to_owned())).collect();
     Table {
@@ -52,7 +53,7 @@ fn shop(seed: u64) -> Tables {
 fn changes(after: &Tables) -> Changes {
     let before =
         Tables::from([(name("accounts"), table("#number #balance", &["1 100".into(), "2 0".into()]))]);
-    Changes::between(&before, after, false)
+    Changes::between(&before, after, false, jiff::Timestamp::UNIX_EPOCH)
 }
 
 fn learn(runs: impl Iterator<Item = Tables>, learning: Learning<'_>) -> Expected {
@@ -114,6 +115,8 @@ fn traces_of_error_handling_are_undecided_unless_more_is_wrong() {
         assert!(comparison.differences.is_empty(), "{:?}", comparison.differences);
         assert_eq!(Vec::from_iter(comparison.undecided), [column]);
     }
+    let lost = compare(0, |it| rows(it, "orders")[0][6] = Some("0".into()));
+    assert_eq!(lost.differences, ["orders.attempts adds up to 2 instead of 3"]);
     let both = compare(0, |it| {
         rows(it, "orders")[0][2] = Some("failed".into());
         rows(it, "orders")[0][6] = Some("2".into());
@@ -141,6 +144,31 @@ fn result_that_depends_on_the_order_must_be_one_of_the_serial_ones() {
     let two_orders = [120, 121, 120, 120, 121, 120, 121, 121];
     assert_eq!([120, 121, 110].map(|balance| is_accepted(two_orders, balance)), [true, true, false]);
     assert!(is_accepted([120, 120, 120, 120, 120, 120, 120, 121], 122), "a rare outcome suggests more");
+}
+
+#[test]
+fn update_with_a_varying_value_is_judged_by_its_outline_or_is_unverified() {
+    let run = |value: &str| {
+        let table = |value| Tables::from([(name("carts"), table("#number items", &[format!("1 {value}")]))]);
+        Changes::between(&table("[]"), &table(value), false, jiff::Timestamp::UNIX_EPOCH)
+    };
+    let lists = Expected::learn(&[&run("[pen,ink,17]"), &run("[ink,pen,18]")], SEQUENTIAL);
+    assert_eq!(lists.compare(&run("[ink,19]"), None).differences, ["carts.items has other values"]);
+    assert!(lists.compare(&run("[19,ink,pen]"), None).differences.is_empty());
+    assert!(lists.unverified_updates(|_| true).is_empty());
+    let tokens = Expected::learn(&[&run("first"), &run("second")], SEQUENTIAL);
+    assert_eq!(Vec::from_iter(tokens.unverified_updates(|_| true)), ["carts.items"]);
+}
+
+#[test]
+fn program_that_takes_the_next_row_in_each_run_must_update_it() {
+    let parcels = |shipped: usize| {
+        let row = |number| format!("{number} {}", if number < shipped { "shipped" } else { "new" });
+        Tables::from([(name("parcels"), table("#number status", &[0, 1, 2].map(row)))])
+    };
+    let run = |from, to| Changes::between(&parcels(from), &parcels(to), true, jiff::Timestamp::UNIX_EPOCH);
+    let expected = Expected::learn(&[&run(0, 1), &run(1, 2)], SEQUENTIAL);
+    assert_eq!([3, 2].map(|to| expected.compare(&run(2, to), None).differences.len()), [0, 1]);
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub(crate) struct TestArgs {
     /// First MySQL port, for a program with a fixed configuration. With 0, each run has other free ports.
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     pub(super) port: u16,
-    /// How many scenarios run at the same time. Default: one, or several if the test is long and two simultaneous runs
+    /// How many fault scenarios run at the same time. Default: one, or several if the test is long and two simultaneous runs
     /// succeed.
     #[arg(short, long, value_name = "N", value_parser = value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
