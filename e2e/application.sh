@@ -184,6 +184,17 @@ verdicts_leave_no_fault() {
   xargs -r kill <<<"$tunnels"
   [ "$was_down" = 0 ] && wait_until 25 "the fault has ended" has_no_fault && becomes_ready orders
 }
+# A command that repeats its write after any error, and then reads from a replica.
+verdicts_of_command() {
+  local script
+  # shellcheck disable=SC2016
+  script='sql() { mysql --no-defaults -h "$MYSQL_HOST" -P "$1" -u "$MYSQL_USER" -e "$2" "$MYSQL_DATABASE"; }
+    retry() { sql "$@" || sql "$@"; }
+    reader=${DATABASE_READER_URL##*:}
+    retry "$MYSQL_TCP_PORT" "INSERT INTO visits VALUES (1)" && retry "${reader%/*}" "SELECT COUNT(*) FROM visits"'
+  application_sql shop-cluster 'CREATE TABLE visits (n INT)' \
+    && application_check=TRUE verdicts_are shop 1 applied-twice --scenarios lost-commit,lost-reply -- sh -c "$script"
+}
 verdicts_job_passes() {
   sed "s|localhost/borealis:dev|$image|" "$application_directory/test-job.yaml" | k apply -f - >/dev/null || return 1
   has_ended() { [ -n "$(k get job order-service-test -o jsonpath='{.status.succeeded}{.status.failed}')" ]; }
@@ -193,6 +204,10 @@ verdicts_job_passes() {
 }
 
 verdicts() {
+  if [ -z "$kind_name" ] && [ "$outside" != service ]; then
+    skipped "the order service's image cannot be loaded into this Kubernetes cluster" || flunk "the order service is tested"
+    return
+  fi
   expect "the example's image is loaded" application_load_image || return
   expect "orders is Ready" apply_example multi-master orders || return
   expect "orders: the test is refused without consent" verdicts_are orders 2 ''
@@ -208,8 +223,9 @@ verdicts() {
   expect "orders: the correct variant has lost no order" application_verify correct
   application_delete
   expect "orders: deletion leaves only the volumes" delete_cluster orders
-  expect "shop is Ready" apply_example single-master shop || return
+  expect "shop is Ready" application_create_cluster single-master shop || return
   expect "shop opts in" verdicts_opt_in shop
+  expect "shop: a command's second write is found" verdicts_of_command
   expect "shop: the correct variant runs" application_deploy correct shop 'orders on shop-'
   expect "shop: the correct variant passes" verdicts_are shop 0 '' --scenarios lost-reply,failover,hang
   application_delete

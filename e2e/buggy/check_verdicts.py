@@ -70,7 +70,7 @@ def check_program(name: str, bug: str = "corrected", scenario: str = "", problem
 def check_ledger(program: str, mode: str, scenarios: str, problem: str) -> bool:
     arguments = ["--init", "schema.sql", "-o", "json", "--mode", mode, "--scenarios", scenarios]
     arguments += ["--", sys.executable, "ledger.py", program]
-    is_found = check_verdict(program, arguments, scenarios.split(",")[0], problem)
+    is_found = check_verdict(program, arguments, scenarios.partition(",")[0], problem)
     return check_verdict(f"{program} fixed", [*arguments, "fixed"], "", "") and is_found
 
 

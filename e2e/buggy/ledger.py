@@ -47,6 +47,10 @@ def transact(work: Callable[[Query], Any], url: str = WRITERS[0], attempts: int 
     raise TimeoutError
 
 
+def commit(statement: str, *values: object, attempts: int = 50) -> Any:
+    return transact(lambda sql: sql(statement, *values), attempts=attempts)
+
+
 def in_threads(work: Callable[[int, Query], None]) -> None:
     with ThreadPoolExecutor(3) as threads:
         list(threads.map(lambda number: transact(partial(work, number), WRITERS[number % len(WRITERS)]), range(3)))
@@ -71,39 +75,39 @@ def overdraw(number: int, sql: Query) -> None:
 
 def restock() -> None:
     try:
-        ((stock,),) = transact(lambda sql: sql("SELECT stock FROM products"), attempts=50 if IS_FIXED else 1)
+        ((stock,),) = commit("SELECT stock FROM products", attempts=50 if IS_FIXED else 1)
     except TimeoutError:
         stock = 0
-    transact(lambda sql: sql("UPDATE products SET stock = %s", stock + 5))
+    commit("UPDATE products SET stock = %s", stock + 5)
 
 
 def import_chunks() -> None:
     chunk = 0
     while chunk < 3:
         try:
-            transact(lambda sql, n=chunk: sql("INSERT INTO tickets (seat) VALUES (%s)", n), attempts=1)  # type: ignore[misc]
+            commit("INSERT INTO tickets (seat) VALUES (%s)", chunk, attempts=1)
             chunk += 1
         except TimeoutError:
             chunk = chunk if IS_FIXED else 0
 
 
 def report() -> None:
-    """Copies a number from a replica. Without the fix, it stays with its first connection."""
+    """Copies a number from a replica. Without the fix, it does not connect again."""
     reader = os.environ["DATABASE_READER_URL"]
-    transact(lambda sql: sql("UPDATE accounts SET balance = 1 WHERE id = 1"))
+    commit("UPDATE accounts SET balance = 1 WHERE id = 1")
     ((stock,),) = transact(lambda sql: sql("SELECT stock FROM products"), reader, attempts=50 if IS_FIXED else 1)
-    transact(lambda sql: sql("UPDATE accounts SET balance = %s WHERE id = 2", stock))
+    commit("UPDATE accounts SET balance = %s WHERE id = 2", stock)
 
 
 def suite() -> None:
     """A test suite with its own database, which it drops."""
     for statement in ["DATABASE suite", "TABLE suite.migrations (n INT)", "TABLE suite.payments (k CHAR(36) UNIQUE)"]:
-        transact(lambda sql, text=statement: sql(f"CREATE {text}"))  # type: ignore[misc]
-    transact(lambda sql: sql("INSERT INTO suite.migrations VALUES (1)"), attempts=1)
+        commit(f"CREATE {statement}")
+    commit("INSERT INTO suite.migrations VALUES (1)", attempts=1)
     key = uuid.uuid4()
     transact(lambda sql: sql("INSERT IGNORE INTO suite.payments VALUES (%s)", str(key if IS_FIXED else uuid.uuid4())))
-    payments = transact(lambda sql: sql("SELECT k FROM suite.payments"))
-    transact(lambda sql: sql("DROP DATABASE suite"))
+    payments = commit("SELECT k FROM suite.payments")
+    commit("DROP DATABASE suite")
     sys.exit(len(payments) != 1)
 
 

@@ -40,7 +40,7 @@ of_checkout() {
     && engine build --network none --build-arg "BOREALIS_IMAGE=$image" --build-arg "RUNTIME_IMAGE=$runtime" \
       --tag "$application" --file "$root/examples/checkout/Dockerfile" "$root/examples" \
     && test_checkout "$application" buggy.py 1 "Applied twice: orders has 4 rows instead of 3" \
-    && test_checkout "$application" corrected.py 0 "0 failed, 0 ended with an error, 1 passed" || code=1
+    && test_checkout "$application" corrected.py 0 "0 failed, 0 ended with an error, 3 passed" || code=1
   engine rmi --force "$application" "$runtime" >/dev/null 2>&1
   return $code
 }

@@ -423,6 +423,7 @@ fn confirm(
     Ok(Verdict {
         outcome: Outcome::CannotJudge,
         problem: None,
+        judged: false,
         message: text.replace("Wrong data: ", ""),
         ..verdict
     })

@@ -54,7 +54,7 @@ pub(crate) struct Verdict {
     pub(crate) outcome: Outcome,
     pub(crate) problem: Option<Problem>,
     pub(crate) message: String,
-    /// Whether the run's data, or the program's assertions, were judged at least in part.
+    /// Whether the run's data, or the program's assertions, have decided the verdict.
     pub(crate) judged: bool,
     /// The time from the fault to the program's next commit.
     pub(crate) recovery_seconds: Option<f64>,
@@ -110,7 +110,7 @@ impl Verdict {
             names.join(" and "),
             names.join(",")
         );
-        Self { judged: true, ..Self::new(Outcome::CannotJudge, text).with_rows(comparison) }
+        Self::new(Outcome::CannotJudge, text).with_rows(comparison)
     }
 
     /// Withdraws a pass if it would not have shown a lost or repeated update of these columns.
@@ -124,7 +124,7 @@ impl Verdict {
             names.join(" and "),
             names.join(",")
         );
-        Self { judged: true, ..Self::new(Outcome::CannotJudge, text) }
+        Self::new(Outcome::CannotJudge, text)
     }
 
     /// The verdict for a command that has failed without leaving data that is certainly wrong.
