@@ -13,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 THROUGHPUT, EVERYDAY, PLAYGROUND = "bench/results.md", "bench/everyday.md", "bench/failover.md"
 KUBERNETES, COMPATIBILITY = "docs/internals/failover-results.md", "docs/internals/compatibility-results.md"
-BUILD_TIMES = "docs/reference/benchmarks.md"
+BUILD_TIMES = VERDICTS = "docs/reference/benchmarks.md"
 # A number or a commit.
 FIGURE = re.compile(r"\w*\d(?:[.,]?\w)*")
 MEASURED_QUANTITY = re.compile(r"\d ?(%|(ms|s|seconds|min|minutes)\b)")
@@ -57,6 +57,10 @@ def downtime(playground_row: str, kubernetes_row: str | None = None) -> list[str
     return figures
 
 
+def verdicts(row: str) -> list[str]:
+    return [cell(VERDICTS, row, heading)[0] for heading in ("Found", "Bugs", "Accused", "Correct programs")]
+
+
 def backed_figures() -> dict[str, list[str]]:
     """Map the start of each checked line to the figures that it must have, in order."""
     lost_rows = [*column(PLAYGROUND, "rows lost").values(), *column(KUBERNETES, "Rows lost").values()]
@@ -91,6 +95,8 @@ def backed_figures() -> dict[str, list[str]]:
         "| Tests of Django": cell(COMPATIBILITY, "Django", "Same result as MySQL", count=2),
         "| Tests of SQLAlchemy": cell(COMPATIBILITY, "SQLAlchemy", "Same result as MySQL", count=2),
         "| Tests with database tools": cell(COMPATIBILITY, "tools:", "Share"),
+        "| New pairs": verdicts("New pairs"),
+        "| Bugs put": verdicts("Real applications"),
     }
 
 

@@ -80,11 +80,13 @@ fn forward_endpoints(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<Endpo
     })
 }
 
+/// A thread that renews an instance's fault until its channel closes.
+type Renewal = (Sender<()>, JoinHandle<()>);
+
 struct KeptDown<'a> {
     kubectl: &'a Kubectl,
     cluster: &'a AuroraCluster,
-    /// Each instance's renewing thread, which ends when its channel closes.
-    renewals: Mutex<BTreeMap<String, (Sender<()>, JoinHandle<()>)>>,
+    renewals: Mutex<BTreeMap<String, Renewal>>,
 }
 
 fn keep_down(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Result<(), PluginError> {

@@ -296,11 +296,8 @@ impl<'a> Rivalry<'a> {
         }
         for program in 0..if places(0) == places(1) { 1 } else { 2 } {
             let ((trace, steps), mut seen) = (alone(program), BTreeSet::new());
-            let last_commit = steps
-                .clone()
-                .filter(|(_, step)| step.is_commit())
-                .last()
-                .map_or(usize::MAX, |(index, _)| index);
+            let last_commit =
+                steps.clone().rfind(|(_, step)| step.is_commit()).map_or(usize::MAX, |(index, _)| index);
             let steps = Vec::from_iter(steps.filter_map(|(index, step)| Some((index, step.place.as_ref()?))));
             let suffix = [", with --race in between", " of --race, with the command in between"][program];
             for (&(_, previous), &(index, place)) in steps.iter().zip(steps.iter().skip(1)) {

@@ -3,6 +3,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use super::*;
 use crate::data::{Table, Tables};
 
+type Damage = fn(&mut Tables);
+
 const SEQUENTIAL: Learning<'static> = Learning { ignored: &[], ids_vary: true, is_concurrent: false };
 
 fn name(table: &str) -> TableName {
@@ -65,7 +67,7 @@ fn rows<'a>(tables: &'a mut Tables, table: &str) -> &'a mut Vec<Vec<Option<Strin
     &mut tables.get_mut(&name(table)).unwrap().rows
 }
 
-fn compare(seed: u64, damage: fn(&mut Tables)) -> Comparison {
+fn compare(seed: u64, damage: Damage) -> Comparison {
     let (expected, mut run) = (learn((seed..seed + 5).map(shop), SEQUENTIAL), shop(seed + 5));
     damage(&mut run);
     expected.compare(&changes(&run), Some(&[]))
@@ -73,7 +75,7 @@ fn compare(seed: u64, damage: fn(&mut Tables)) -> Comparison {
 
 #[test]
 fn generated_values_are_accepted_and_each_damage_is_found() {
-    let damages: [(fn(&mut Tables), &str); 7] = [
+    let damages: [(Damage, &str); 7] = [
         (|it| rows(it, "orders")[0][2] = Some("failed".into()), "orders.status has other values"),
         (|it| rows(it, "orders")[1][3] = None, "orders.invoice has other values"),
         (|it| rows(it, "items")[0][1] = Some("0".into()), "items.parent has other values"),
@@ -105,7 +107,7 @@ fn generated_values_are_accepted_and_each_damage_is_found() {
 
 #[test]
 fn traces_of_error_handling_are_undecided_unless_more_is_wrong() {
-    let damages: [(fn(&mut Tables), &str); 3] = [
+    let damages: [(Damage, &str); 3] = [
         (|it| rows(it, "orders")[0][5] = Some("deadlock".into()), "orders.error"),
         (|it| rows(it, "orders")[0][6] = Some("2".into()), "orders.attempts"),
         (|it| rows(it, "refunds").push(vec![Some("1".into())]), "refunds"),
