@@ -129,7 +129,11 @@ impl Running {
             command.args(["--url", &format!("mysql://{user}@127.0.0.1:{}/app", instance["port"])]);
         }
         command.env("MYSQL_PWD", status["credentials"]["password"].as_str().expect("a password"));
-        command.args(["--", "sh", "-c", script]).current_dir(&self.dir).stdin(Stdio::null());
+        command
+            .args(["--", "sh", "-c", script])
+            .current_dir(&self.dir)
+            .env("TMPDIR", self.dir.path())
+            .stdin(Stdio::null());
         command
     }
 

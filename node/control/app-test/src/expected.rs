@@ -58,6 +58,26 @@ struct ExpectedTable {
     groups: [Option<Group>; 3],
 }
 
+/// How an update can go wrong.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Anomaly {
+    /// Another transaction overwrites it.
+    Overwrite,
+    /// Its whole transaction is lost or repeated. For a transfer, that keeps the sum.
+    Repetition,
+}
+
+impl ExpectedTable {
+    fn shows_update(&self, first: &TableChanges, column: usize, anomaly: Anomaly) -> bool {
+        let is_expected = |group: &Group| {
+            group.precisions[column] == Precision::Value
+                || matches!(group.aggregates[column], Aggregate::Values(_))
+        };
+        self.stable_sums[column] && (anomaly == Anomaly::Overwrite || first.added_sums[column] != 0.0)
+            || self.groups[Change::Updated as usize].as_ref().is_some_and(is_expected)
+    }
+}
+
 type ColumnId = (TableName, usize);
 
 /// A column that contains the generated keys of another one.
@@ -360,39 +380,35 @@ impl Expected {
         self.tables.iter().filter(|(_, table)| !table.has_stable_count).map(|(name, _)| name)
     }
 
-    /// Returns the numeric columns whose sum varies, although they are not ignored.
+    /// Returns the numeric columns in which a lost or repeated addition would not show, unless they are ignored.
     pub(crate) fn varying_amounts(&self, name: &TableName) -> Vec<&str> {
-        let columns = self
-            .tables
-            .get(name)
-            .into_iter()
-            .flat_map(|table| self.first.0[name].columns.iter().zip(&table.stable_sums));
-        let is_ignored =
-            |column: &Column| self.ignored.iter().any(|it| is_named(it, name, Some(&column.name)));
-        let varying =
-            columns.filter(|(column, stable)| column.is_number() && !**stable && !is_ignored(column));
-        varying.map(|(column, _)| column.name.as_str()).collect()
+        let Some(table) = self.tables.get(name) else { return Vec::new() };
+        let is_varying = |(index, column): &(usize, &Column)| {
+            column.is_number()
+                && !self.ignored.iter().any(|it| is_named(it, name, Some(&column.name)))
+                && !table.shows_update(&self.first.0[name], *index, Anomaly::Repetition)
+        };
+        let columns = self.first.0[name].columns.iter().enumerate();
+        columns.filter(is_varying).map(|(_, column)| column.name.as_str()).collect()
     }
 
     /// Returns the columns that the program updates to values of which nothing is expected, unless they are ignored.
     /// A lost or repeated update of such a column is invisible.
-    pub(crate) fn unverified_updates(&self, is_selected: impl Fn(&TableName) -> bool) -> BTreeSet<String> {
+    pub(crate) fn unverified_updates(
+        &self,
+        anomaly: Anomaly,
+        is_selected: impl Fn(&TableName) -> bool,
+    ) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for (name, table) in self.tables.iter().filter(|(name, _)| is_selected(name)) {
-            let (first, group) = (&self.resolved.0[name], table.groups[Change::Updated as usize].as_ref());
+            let first = &self.resolved.0[name];
             let has_value = |index: usize| {
                 first
                     .rows(Change::Updated)
                     .iter()
                     .any(|row| matches!(&row[index], Cell::Value(text) if !text.is_empty()))
             };
-            let is_compared = |index: usize| {
-                let is_expected = |group: &Group| {
-                    group.precisions[index] == Precision::Value
-                        || matches!(group.aggregates[index], Aggregate::Values(_))
-                };
-                has_value(index) && (table.stable_sums[index] || group.is_some_and(is_expected))
-            };
+            let is_compared = |index: usize| has_value(index) && table.shows_update(first, index, anomaly);
             for (index, column) in
                 first.columns.iter().enumerate().filter(|(_, it)| !it.is_primary && it.outline_of.is_none())
             {

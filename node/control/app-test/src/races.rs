@@ -10,7 +10,7 @@ use node_fault_rules::trace::Verb;
 use crate::TestError;
 use crate::baseline::Baseline;
 use crate::changes::Change;
-use crate::expected::{Comparison, Expected};
+use crate::expected::{Anomaly, Comparison, Expected};
 use crate::explain;
 use crate::runner::{Action, Exit, Injection, Program, Run, RunPlan, Runner};
 use crate::scenarios::{Fault, Label, name_statement, owners};
@@ -234,7 +234,10 @@ fn judge_threads(runner: &Runner<'_>, baseline: &Baseline<'_>, expected: &Expect
         None => (!is_visible).then(|| "The transaction leaves no data that can be compared".to_owned()),
     };
     doubt.map_or_else(
-        || Verdict::matching(&comparison).unless_unverified(&judge.unverified_updates(|_| true)),
+        || {
+            Verdict::matching(&comparison)
+                .unless_unverified(&judge.unverified_updates(Anomaly::Overwrite, |_| true))
+        },
         |text| Verdict::new(Outcome::CannotJudge, text + ". Pass --check."),
     )
 }
@@ -409,7 +412,8 @@ impl<'a> Rivalry<'a> {
                 Outcome::CannotJudge,
                 "The commands leave no data that can be compared. Pass --check.",
             ),
-            false => Verdict::matching(&comparison).unless_unverified(&judge.unverified_updates(|_| true)),
+            false => Verdict::matching(&comparison)
+                .unless_unverified(&judge.unverified_updates(Anomaly::Overwrite, |_| true)),
         }
     }
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::baseline::Baseline;
 use crate::changes::Change;
-use crate::expected::{Comparison, Expected};
+use crate::expected::{Anomaly, Comparison, Expected};
 use crate::explain;
 use crate::runner::{Run, Runner};
 use crate::scenarios::{Evidence, Fault, REPLICA_LAG, Scenario};
@@ -203,16 +203,21 @@ impl Judge<'_> {
             None => self.stale_check().unwrap_or_else(|| {
                 let has_same_commits =
                     run.trace.commit_counts() == self.baseline.first().trace.commit_counts();
-                let unverified =
-                    self.unverified_updates(|table| !has_same_commits && tables.contains(&table));
+                let unverified = self.unverified_updates(Anomaly::Repetition, |table| {
+                    !has_same_commits && tables.contains(&table)
+                });
                 Verdict::matching(&comparison).unless_unverified(&unverified)
             }),
         }
     }
 
     /// With a check, the user has said what matters.
-    pub(crate) fn unverified_updates(&self, is_selected: impl Fn(&TableName) -> bool) -> BTreeSet<String> {
-        self.expected.unverified_updates(|table| self.run.checks.is_empty() && is_selected(table))
+    pub(crate) fn unverified_updates(
+        &self,
+        anomaly: Anomaly,
+        is_selected: impl Fn(&TableName) -> bool,
+    ) -> BTreeSet<String> {
+        self.expected.unverified_updates(anomaly, |table| self.run.checks.is_empty() && is_selected(table))
     }
 
     /// A check that is false at the start describes the result, so it applies only to a run that has succeeded.

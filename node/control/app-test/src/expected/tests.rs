@@ -157,9 +157,21 @@ fn update_with_a_varying_value_is_judged_by_its_outline_or_is_unverified() {
     let lists = Expected::learn(&[&run("[pen,ink,17]"), &run("[ink,pen,18]")], SEQUENTIAL);
     assert_eq!(lists.compare(&run("[ink,19]"), None).differences, ["carts.items has other values"]);
     assert!(lists.compare(&run("[19,ink,pen]"), None).differences.is_empty());
-    assert!(lists.unverified_updates(|_| true).is_empty());
+    assert!(lists.unverified_updates(Anomaly::Overwrite, |_| true).is_empty());
     let tokens = Expected::learn(&[&run("first"), &run("second")], SEQUENTIAL);
-    assert_eq!(Vec::from_iter(tokens.unverified_updates(|_| true)), ["carts.items"]);
+    assert_eq!(Vec::from_iter(tokens.unverified_updates(Anomaly::Overwrite, |_| true)), ["carts.items"]);
+}
+
+#[test]
+fn total_of_random_transfers_shows_an_overwrite_but_no_repetition() {
+    let run = |amount: u64| {
+        let rows = [format!("1 {}", 100 - amount), format!("2 {amount}")];
+        Tables::from([(name("accounts"), table("#number #balance", &rows))])
+    };
+    let expected = learn([17, 42].into_iter().map(run), SEQUENTIAL);
+    assert_eq!(expected.varying_amounts(&name("accounts")), ["balance"]);
+    let unverified = |anomaly| expected.unverified_updates(anomaly, |_| true).len();
+    assert_eq!([Anomaly::Overwrite, Anomaly::Repetition].map(unverified), [0, 1]);
 }
 
 #[test]
