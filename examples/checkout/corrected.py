@@ -27,8 +27,17 @@ def place_order() -> str:
 
 
 def print_receipt(order: str) -> None:
-    with writer.connect() as connection:  # A replica may not have the order yet.
-        print(connection.execute(text("SELECT * FROM orders WHERE id = :id"), {"id": order}).one())
+    for _ in range(300):
+        try:
+            with writer.connect() as connection:  # A replica may not have the order yet.
+                print(connection.execute(text("SELECT * FROM orders WHERE id = :id"), {"id": order}).one())
+        except DBAPIError as error:
+            if error_code(error) not in CONNECTION_ERRORS:
+                raise
+            time.sleep(0.2)
+        else:
+            return
+    raise TimeoutError("the database is unavailable")
 
 
 if __name__ == "__main__":
