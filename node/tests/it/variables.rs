@@ -208,6 +208,11 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         include_str!("fault_rules.rs"),
         "rules_reach_replicas_and_survive_a_failover",
     ),
+    (
+        &["borealis_application_tests"],
+        include_str!("fault_test.rs"),
+        "running_cluster_needs_its_consent_and_the_privilege",
+    ),
     (&["innodb_buffer_pool_size"], include_str!("large_tables.rs"), "buffer_pool_size_limits_the_cache"),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];
