@@ -54,6 +54,8 @@ LEDGER = [
     ("one-replica", "single-master", "replica-removed,replica-added", "unhandled-error"),
     ("suite", "single-master", "lost-reply", "failed-assertion"),
 ]
+# The shop deletes its carts, and the test suite does not assert on its migration.
+INVISIBLE = {"INSERT carts", "INSERT migrations"}
 RULES = ["DISCONNECT AFTER COMMIT ON orders", "ERROR 1213 BEFORE WRITE ON orders"]
 HOLD_REPLICAS = "100 PERCENT READ REPLICA FAILURE FOR INTERVAL 1 MINUTE"
 ROUNDS = 100 if os.environ.get("FULL") else 5
@@ -74,6 +76,13 @@ def check_ledger(program: str, mode: str, scenarios: str, problem: str) -> bool:
     return check_verdict(f"{program} fixed", [*arguments, "fixed"], "", "") and is_found
 
 
+def has_expected_outcome(result: dict[str, Any]) -> bool:
+    """For a corrected program. Only the replica scenarios may find nothing to exercise."""
+    if result["outcome"] == "not-exercised":
+        return not result["rule"] and result["scenario"].startswith("replica-")
+    return bool(result["outcome"] == ("cannot-judge" if result["transaction"] in INVISIBLE else "passed"))
+
+
 def check_verdict(title: str, arguments: list[str], scenario: str, problem: str) -> bool:
     began = time.monotonic()
     run = subprocess.run(
@@ -89,9 +98,7 @@ def check_verdict(title: str, arguments: list[str], scenario: str, problem: str)
             (one["scenario"], one["problem"]) == (scenario, problem) for one in results
         )
     else:
-        # Nothing asserts on the migration of the test suite.
-        judged = [one for one in results if one["transaction"] != "INSERT migrations"]
-        is_right = run.returncode == 0 and all(one["outcome"] == "passed" or not one["rule"] for one in judged)
+        is_right = run.returncode == 0 and all(map(has_expected_outcome, results))
     print(f"{'ok' if is_right else 'FAIL':6}{title}: {len(results)} scenarios in {time.monotonic() - began:.0f} s")
     if not is_right:
         print(run.stderr, *(line for one in results for line in one["output"]), sep="\n")
