@@ -1,6 +1,7 @@
 """Checks that fault rules and `playground test` find the bugs of these programs, and accuse no corrected one.
 
 usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank, tickets or ledger
+`shop:corrected` and `shop:bugs` select half of a program's checks.
 With FULL=1, each rule is tried 100 times, and a buggy program runs through all scenarios instead of one.
 """
 
@@ -167,8 +168,10 @@ def main(names: list[str]) -> int:
         elif name == "ledger":
             verdicts += [check_ledger(*program) for program in LEDGER]
         else:
-            verdicts += [check_program(name), *(check_program(*bug) for bug in BUGS if bug[0] == name)]
-    return 0 if all(verdicts) else 1
+            program, _, half = name.partition(":")
+            verdicts += [check_program(program)] if half != "bugs" else []
+            verdicts += [check_program(*bug) for bug in BUGS if bug[0] == program and half != "corrected"]
+    return 0 if verdicts and all(verdicts) else 1
 
 
 if __name__ == "__main__":
