@@ -470,6 +470,15 @@ pub(crate) fn signal(name: &str, pids: &[String]) {
         kill.arg(format!("-{name}")).args(pids).stderr(std::process::Stdio::null());
         kill.status().expect("kill starts");
     }
+    // The signal is asynchronous, so on a busy host a process could still serve the test's next request.
+    for pid in pids.iter().filter(|_| name == "STOP") {
+        let has_stopped = |thread: std::fs::DirEntry| {
+            let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['T', 'Z', 'X']))
+        };
+        let threads = || std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+        poll(DEFAULT_TIMEOUT, || threads().all(has_stopped).then_some(())).expect("the process stops");
+    }
 }
 
 /// Returns the instances or storage nodes listed in a status.

@@ -123,7 +123,8 @@ fn traces_of_error_handling_are_undecided_unless_more_is_wrong() {
         rows(it, "orders")[0][2] = Some("failed".into());
         rows(it, "orders")[0][6] = Some("2".into());
     });
-    assert_eq!(both.differences, ["orders.status has other values"]);
+    // The item now refers to an order that no run without faults has.
+    assert_eq!(both.differences, ["items.parent has other values", "orders.status has other values"]);
 }
 
 #[test]
