@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use node_fault_rules::trace::TraceEvent;
+use node_fault_rules::trace::{TraceEvent, Verb};
 
 use crate::TestError;
 use crate::expected::{CONCURRENT_CONTROLS, Expected, Learning, is_named};
@@ -221,9 +221,11 @@ fn require_commits(run: &Run, runner: &Runner<'_>) -> Result<(), TestError> {
     let has_own_tables = changed.iter().all(|name| !run.before.tables.contains_key(name));
     let later = &run.trace.steps[last_commit.index..];
     let mut statements = later.iter().filter_map(|step| step.statement());
-    let uncommitted =
-        statements.find(|one| one.verb.is_write() && one.tables.iter().all(|name| !changed.contains(name)));
-    let rolls_back = later.iter().any(|step| matches!(step.event, TraceEvent::RolledBack));
+    let uncommitted = statements
+        .find(|one| one.verb == Verb::Insert && one.tables.iter().all(|name| !changed.contains(name)));
+    let rolls_back = later
+        .iter()
+        .any(|step| matches!(step.event, TraceEvent::Finished { error: None, in_transaction: true }));
     match uncommitted.filter(|_| has_command && rolls_back && has_own_tables) {
         Some(write) => refuse(&format!(
             "commits only its set-up, and rolls back its tests, such as {}. Select tests that commit, such as Django's TransactionTestCase",
