@@ -186,7 +186,9 @@ pub(crate) fn execute(
     let restored =
         down.map(|instance| cluster.bring_back(&cluster.instances()[*instance])).fold(Ok(()), Result::and);
     let ((exits, duration, mut trace, steps_of_first_program, scheduler), rest) = result?;
-    rest.into_iter().for_each(|(instance, record)| _ = trace.push(builder.build(instance, record)));
+    // The programs have been killed by now, which looks like a client that gives up.
+    let rest = rest.into_iter().filter(|(_, record)| !matches!(record.event, TraceEvent::Abandoned));
+    rest.for_each(|(instance, record)| _ = trace.push(builder.build(instance, record)));
     let schedule = scheduler.map(|scheduler| scheduler.schedule).unwrap_or_default();
     if !schedule.preempted.is_empty() && plan.injection.is_none() {
         let is_preempted =
