@@ -9,7 +9,8 @@
 #
 # Subjects: single and multi are the two modes of Borealis, multi-locks adds borealis_row_locks = CLUSTER, and sync is Galera
 # with wsrep_sync_wait = 1. single-tls and multi-tls use TLS between the nodes, and single-archive and multi-archive have a
-# backtrackWindow; bench/options.sh measures such small differences more precisely.
+# backtrackWindow; bench/options.sh measures such small differences more precisely. multi-2 to multi-16 have that many
+# writers instead of three, and need at least as many --threads.
 #
 # Tests: the oltp_ tests are sysbench's. one_client is oltp_update_index with one thread. In hot_row, 32 clients increment one
 # row. tpcc is go-tpc's TPC-C without think time, and needs Go.
@@ -18,7 +19,7 @@
 # applies to single, multi, multi-locks, galera and sync. --binary uses that borealis-node instead of building one.
 #
 # Only one subject runs at a time. Each round starts every subject again, and every second round reverses their order, so that
-# a slow period of the machine affects all subjects alike.
+# a slow period of the machine affects all subjects alike. A sysbench test fails if Borealis reads from storage during it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -54,9 +55,11 @@ measure() {
 }
 
 # playground SUBJECT MODE [SECTION LINE]: measures the example cluster of MODE, with LINE added to a section of its manifest.
+# The variable `instances` overrides the number of instances.
 playground() {
   local data=$work/playground ready status
-  sed "${3:+s/^\\( *\\)$3:\$/&\\n\\1  $4/}" "$(example "$2")" >"$work/manifest.yaml"
+  sed -e "${3:+s/^\\( *\\)$3:\$/&\\n\\1  $4/}" -e "${instances:+s/^  instances: .*/  instances: $instances/}" \
+    "$(example "$2")" >"$work/manifest.yaml"
   ready=$("$node" playground up -f "$work/manifest.yaml" --data-dir "$data" --port 0 --detach \
     | sed -n 's/^Ready after \([0-9.]*\) s.*/\1/p')
   cluster_of "$data"
@@ -134,6 +137,7 @@ for round in $(seq "$rounds"); do
     mode=${subject%%-*}-master
     case $network:$subject in
       loopback:single | loopback:multi) playground "$mode" "$mode" ;;
+      loopback:multi-[2-9] | loopback:multi-1[0-6]) instances=${subject#*-} playground "$mode-${subject#*-}" "$mode" ;;
       loopback:multi-locks) playground "$mode-locks" "$mode" parameters 'borealis_row_locks: CLUSTER' ;;
       loopback:single-tls | loopback:multi-tls) playground "$mode-tls" "$mode" spec 'tls: {betweenNodes: Required}' ;;
       loopback:single-archive | loopback:multi-archive) playground "$mode-archive" "$mode" spec 'backtrackWindow: 1h' ;;

@@ -86,7 +86,9 @@ interface Conflict {
   loser: string;
   winner: string | null;
   table: string;
+  index: string | null;
   row: string;
+  cause: string;
   again: boolean;
 }
 

@@ -1,5 +1,6 @@
 """Writes the samples of a benchmark run as a Markdown page and a chart."""
 
+import math
 import statistics
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -19,6 +20,7 @@ SUBJECTS = {
     "multi-master-tls": "the multi-master cluster with TLS between its nodes",
     "single-master-archive": "the single-master cluster with a backtrack window",
     "multi-master-archive": "the multi-master cluster with a backtrack window",
+    **{f"multi-master-{count}": f"{count} writers that share the clients, and six storage nodes" for count in range(2, 17)},
     "mysql": "one MySQL 8.0 server that flushes its log at each commit and has no binary log",
     "mariadb": "one MariaDB server that flushes its log at each commit and has no binary log",
     "galera": "three Galera servers that share the clients, with four applier threads each; reads can be stale",
@@ -35,6 +37,7 @@ COMPARISONS = [
     ("multi-master-locks", "galera-sync"),
     ("multi-master-locks", "mysql"),
     *((f"{mode}-master-{option}", f"{mode}-master") for mode in ("single", "multi") for option in ("tls", "archive")),
+    *((f"multi-master-{count}", "multi-master") for count in range(2, 17)),
 ]
 # What each thread of Borealis does.
 COMPONENTS = {
@@ -44,6 +47,20 @@ COMPONENTS = {
     "volume": "instances: commits, feed",
     "mysql": "instances: sessions, SQL",
 }
+
+
+# Student's t for a two-sided 95% interval, by the number of rounds. More rounds use the last value.
+T_95 = {2: 12.71, 3: 4.30, 4: 3.18, 5: 2.78, 6: 2.57, 7: 2.45, 8: 2.36, 9: 2.31, 10: 2.26}
+
+
+def mean_with_interval(ratios: list[float]) -> str:
+    """Formats the geometric mean of the rounds' ratios, with its 95% confidence interval."""
+    mean = statistics.geometric_mean(ratios)
+    if len(ratios) == 1:
+        return f"{mean:.2f}"
+    error = statistics.stdev(map(math.log, ratios)) / math.sqrt(len(ratios))
+    factor = math.exp(T_95[min(len(ratios), max(T_95))] * error)
+    return f"{mean:.2f} ({mean / factor:.2f} to {mean * factor:.2f})"
 
 
 def table(title: str, rows: Iterable[str], columns: list[str], cell: Callable[[str, str], str]) -> str:
@@ -109,12 +126,10 @@ class Report:
         def cell(test: str, column: str) -> str:
             tests = WRITE_TESTS if test == mean else [test]
             rounds = zip(*(self.round_ratios(*pairs[column], one) for one in tests), strict=True)
-            ratios = [statistics.geometric_mean(one) for one in rounds]
-            spread = f" ({min(ratios):.2f} to {max(ratios):.2f})" if len(ratios) > 1 else ""
-            return f"{statistics.median(ratios):.2f}{spread}"
+            return mean_with_interval([statistics.geometric_mean(one) for one in rounds])
 
         rows = [*self.tests, *([mean] if set(WRITE_TESTS) <= set(self.tests) else [])]
-        title = "Ratios of the rates in the same round, as the median and the range of the rounds:"
+        title = "Ratios of the rates in the same round, as the geometric mean of the rounds and its 95% confidence interval:"
         return [table(title, rows, list(pairs), cell)] if pairs else []
 
     def hot_row(self) -> list[str]:

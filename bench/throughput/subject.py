@@ -71,6 +71,11 @@ class Servers:
             total += int(re.findall(r"^borealis_node_log_writes_total\S* (\d+)", text, re.M)[0])
         return total
 
+    def block_reads(self) -> int:
+        """The number of requests with which the writers of Borealis have read rows from storage nodes."""
+        statement = "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_reads'"
+        return sum(int(self.sql(writer, statement).split()[1]) for writer in self.writers if self.storage_http)
+
     def median_memory_mib(self, subcommand: str) -> float:
         """The median resident memory of the Borealis processes that run this subcommand."""
         processes = [Path(f"/proc/{pid}") for pid in self.pids]

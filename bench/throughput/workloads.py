@@ -85,22 +85,26 @@ class Workloads:
             for command in ("cleanup", "prepare"):
                 self.sysbench(script, self.servers.writers[:1], *tables, command)
             self.auto_increment = auto_increment
-            numbers = range(1, SYSBENCH_TABLES + 1)
-            self.warm([f"sbtest{n} FORCE INDEX ({index})" for n in numbers for index in ("PRIMARY", f"k_{n}")], "k")
+        self.warm([f"sbtest{number}" for number in range(1, SYSBENCH_TABLES + 1)])
+        # The first statements on each writer also read from the catalog.
+        warm_up = [f"--threads={max(threads, len(self.servers.writers))}", "--time=1"]
+        self.sysbench(script, self.servers.writers, *warm_up, *tables, "run")
+        reads = self.servers.block_reads()
         self.measure(sample, lambda: self.sysbench_run(script, threads, *tables))
+        if reads := self.servers.block_reads() - reads:
+            raise SystemExit(f"{sample.subject} was not warm in {sample.test}: it has read {reads} blocks")
 
-    def warm(self, tables: list[str], column: str) -> None:
-        """Reads the tables into the cache of every writer."""
-        statements = "".join(f"SELECT COUNT(*) FROM {table} WHERE {column} >= 0;" for table in tables)
+    def warm(self, tables: list[str]) -> None:
+        """Reads the rows and indexes into the cache of every writer. Index hints would not do: Borealis ignores them."""
         for writer in self.servers.writers:
-            self.servers.sql(writer, statements)
+            self.servers.sql(writer, f"CHECK TABLE {', '.join(tables)}")
 
     def hot_row(self, sample: Sample) -> None:
         self.servers.sql(
             self.servers.writers[0],
             "CREATE TABLE counter (id INT PRIMARY KEY, n BIGINT NOT NULL); INSERT INTO counter VALUES (1, 0)",
         )
-        self.warm(["counter"], "n")
+        self.warm(["counter"])
 
         def load() -> Outcome:
             outcome = self.sysbench_run(str(Path(__file__).with_name("hot_row.lua")), HOT_ROW_CLIENTS)
@@ -118,7 +122,7 @@ class Workloads:
     def tpcc(self, sample: Sample) -> None:
         writers = self.servers.writers
         self.go_tpc(writers[0], "--threads", "2", "prepare", "--no-check")
-        self.warm(TPCC_TABLES, "1")
+        self.warm(TPCC_TABLES)
 
         def client(position: int) -> str:
             threads = len(range(position, self.settings.threads, len(writers)))

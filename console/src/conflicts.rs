@@ -33,7 +33,9 @@ struct ConflictEntry {
     number: u64,
     at: f64,
     table: String,
+    index: Option<String>,
     row: String,
+    cause: String,
     #[serde(rename = "again")]
     retried: bool,
 }
@@ -65,9 +67,19 @@ impl RecentConflicts {
                 self.last_numbers.insert(instance_key, last.number);
             }
             new.extend(conflicts.into_iter().map(
-                |Conflict { number, at, table, row, winner, again: retried }| {
+                |Conflict { number, at, table, index, row, cause, winner, again: retried }| {
                     let winner = winner.and_then(|writer_slot| find_instance_by_slot(cluster, writer_slot));
-                    ConflictEntry { loser: loser.clone(), winner, number, at, table, row, retried }
+                    ConflictEntry {
+                        loser: loser.clone(),
+                        winner,
+                        number,
+                        at,
+                        table,
+                        index,
+                        row,
+                        cause,
+                        retried,
+                    }
                 },
             ));
         }

@@ -12,8 +12,17 @@ export function draw({ last }) {
   sync(byId("conflict-list"), [...last].reverse(), (one) => `${one.loser}-${one.at}`, make);
 }
 
+/** @type {Record<string, string>} */
+const ACTIONS = {
+  range: "wrote into a range that it had locked",
+  reference: "added a reference to a row that it removed",
+  definition: "changed a definition that it used",
+};
+
 /** @param {Conflict} conflict */
-function make({ at, loser, winner, table, row, again }) {
+function make({ at, loser, winner, table, index, row, cause, again }) {
+  const place = index && index !== "PRIMARY" ? `${table}, index ${index}, ${row}` : `${table}, ${row}`;
+  const action = ACTIONS[cause] ?? "changed the same row first";
   const told = again
     ? `${loser} retried the autocommit statement automatically.`
     : `The application connected to ${loser} received error 1213 and must retry its transaction.`;
@@ -25,6 +34,6 @@ function make({ at, loser, winner, table, row, again }) {
     h("b", {}, loser),
     " was rolled back because ",
     winner ? h("b", {}, winner) : "another instance",
-    ` changed the same row first (${table}, ${row}). ${told}`,
+    ` ${action}${cause === "definition" ? "" : ` (${place})`}. ${told}`,
   );
 }

@@ -284,9 +284,10 @@ pub(crate) struct InstanceArgs {
     /// An entry for this instance overrides --tier.
     #[arg(long, value_name = "NAME=N,...", value_delimiter = ',', env = "BOREALIS_TIERS", value_parser = parse_tier)]
     pub(crate) tiers: Vec<(String, u8)>,
-    /// Size of the row cache, in bytes.
-    #[arg(long, value_name = "N", default_value_t = 256 << 20, value_parser = clap::value_parser!(u64).range(1 << 20..))]
-    pub(crate) cache_bytes: u64,
+    /// Size of the row cache, in bytes. Default: a sixteenth of the host's memory, between 256 MiB and 1 GiB, but at most
+    /// half of a container's memory limit.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1 << 20..))]
+    pub(crate) cache_bytes: Option<u64>,
     /// Name of the database administrator.
     #[arg(long, value_name = "USER", default_value = "admin", env = "BOREALIS_USER")]
     pub(crate) user: String,

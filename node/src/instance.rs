@@ -11,7 +11,7 @@ use node_api::{
 use node_core::election::WriterLossReason;
 use node_core::ids::{Epoch, Seq, StorageId, StreamPosition, TxnId, WriterSlot};
 use node_core::quorum::{ClusterMode, Quorum};
-use node_instance::WriteConflict as Refused;
+use node_instance::ConflictDescription;
 use node_instance::role::{InstanceConfig, InstanceError, InstanceReport};
 use node_instance::server::HandoffReceiver;
 use node_instance::volume::WriteTrace;
@@ -143,7 +143,9 @@ fn build_config(args: InstanceArgs) -> Result<InstanceConfig, NodeRoleError> {
         token_keys: args.iam_keys.with_directory(args.iam_keys_dir),
         tls_dir: args.tls_dir,
         database: args.database,
-        cache_bytes: usize::try_from(args.cache_bytes).unwrap_or(usize::MAX),
+        cache_bytes: args.cache_bytes.map_or_else(node_storage::memory::default_cache_bytes, |bytes| {
+            usize::try_from(bytes).unwrap_or(usize::MAX)
+        }),
         endpoint_delay: Duration::from_secs(args.linger_seconds),
         parameters: args.parameters,
         settings_generation: args.settings_generation,
@@ -222,15 +224,16 @@ fn milliseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1000.0
 }
 
-fn to_api_conflict((rejection, table, row): (Refused, String, String)) -> Conflict {
-    let winner = rejection.winner.map(|(writer_slot, _)| writer_slot.0);
+fn to_api_conflict(ConflictDescription { conflict, table, index, key }: ConflictDescription) -> Conflict {
     Conflict {
-        number: rejection.number,
-        at: unix_time_ms(rejection.at),
-        table,
-        row,
-        winner,
-        again: rejection.single_statement,
+        number: conflict.number,
+        at: unix_time_ms(conflict.at),
+        table: table.map_or_else(|| "a table".to_owned(), |(database, table)| format!("{database}.{table}")),
+        index,
+        row: key.unwrap_or_else(|| "a row".to_owned()),
+        cause: conflict.kind.name().to_owned(),
+        winner: conflict.winner,
+        again: conflict.single_statement,
     }
 }
 

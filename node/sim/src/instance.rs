@@ -427,7 +427,10 @@ impl SimInstance {
             return;
         }
         self.connections[node].iter_mut().for_each(|connection| connection.track_reply(&reply));
-        let uncounted = matches!(reply, Reply::Block(_) | Reply::ReadRefused { .. } | Reply::Index { .. });
+        let uncounted = matches!(
+            reply,
+            Reply::Block(_) | Reply::Blocks(_) | Reply::ReadRefused { .. } | Reply::Index { .. }
+        );
         if self.reported_generations[node].join(&envelope.disk_generations) != envelope.disk_generations
             && !bound
             && !uncounted

@@ -192,10 +192,14 @@ impl Oracle {
     }
     /// Observes a message from one instance to another.
     pub(crate) fn observe_instance_message(&mut self, message: &InstanceMessage) {
-        if let InstanceMessage::Propose { txn, committed } = message {
-            self.counts.relayed += 1;
-            self.observe_request(&Request::Propose(txn.clone()));
-            committed.iter().for_each(|txn| self.record_decision(*txn, TxnOutcome::Commit));
+        match message {
+            InstanceMessage::Propose { txn, committed } => {
+                self.counts.relayed += 1;
+                self.observe_request(&Request::Propose(txn.clone()));
+                committed.iter().for_each(|txn| self.record_decision(*txn, TxnOutcome::Commit));
+            }
+            InstanceMessage::RelayedCommit(txn) => self.record_decision(txn.id, TxnOutcome::Commit),
+            _ => {}
         }
     }
     /// Observes a reply from a storage node to an instance.
@@ -372,7 +376,8 @@ impl Oracle {
     /// Asserts that a block of rows from a storage node contains the correct versions.
     pub(crate) fn check_block(&self, block: &RowBlock, node: usize) {
         let is_before_end = |key: &&Key| block.end.as_ref().is_none_or(|end| *key < end);
-        let mut rows = block.rows.iter().map(|row| (&row.key, &row.versions[0])).peekable();
+        let rows = block.rows.to_vec();
+        let mut rows = rows.iter().map(|row| (&row.key, &row.versions[0])).peekable();
         for key in self.versions.range(block.start.clone()..).map(|(key, _)| key).take_while(is_before_end) {
             let row = rows.next_if(|(have, _)| *have == key).map(|(_, version)| version);
             let expected = self.visible_version(key, &block.at);

@@ -12,7 +12,7 @@ use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, Writ
 use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
 use node_core::txn::SharedTxn;
-use node_core::wire::{BlockRequest, ChangeFeedItem, RowBlock, RowVersion, RowVersions};
+use node_core::wire::{BlockRequest, BlockRows, ChangeFeedItem, RowBlock, RowVersion, RowVersions};
 
 use crate::Random;
 use crate::checkpoints::VolumeCheckpoint;
@@ -231,8 +231,14 @@ impl SimRowStore {
     pub(crate) fn read_block(&self, request: &BlockRequest) -> RowBlock {
         let (start, at) = (request.start.clone(), self.state.applied.clone());
         let purged = self.stage == PurgeStage::Active;
-        let mut block =
-            RowBlock { id: request.id, start, end: request.end.clone(), rows: Vec::new(), at, purged };
+        let mut block = RowBlock {
+            id: request.id,
+            start,
+            end: request.end.clone(),
+            rows: BlockRows::default(),
+            at,
+            purged,
+        };
         let oldest = if request.newest { &self.state.applied } else { &request.from };
         let inside = |key: &Key| request.end.as_ref().is_none_or(|end| key < end);
         let mut range: Vec<_> =
@@ -240,7 +246,7 @@ impl SimRowStore {
         if request.reverse {
             range.reverse();
         }
-        let mut bytes = 0;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
         for (key, newest) in range {
             if purged && is_purgeable(newest, oldest) {
                 continue;
@@ -258,12 +264,12 @@ impl SimRowStore {
             };
             let values = versions.iter().filter_map(|version| version.value.as_ref());
             bytes += key.len() + 16 * versions.len() + values.map(Bytes::len).sum::<usize>();
-            block.rows.push(RowVersions { key: key.clone(), versions: versions.into() });
+            rows.push(RowVersions { key: key.clone(), versions: versions.into() });
         }
         if request.reverse {
-            block.rows.reverse();
+            rows.reverse();
         }
-        block
+        RowBlock { rows: rows.into_iter().collect(), ..block }
     }
 
     fn versions(&self, key: &Key, newest: &RowVersion, from: &VersionVector) -> Vec<RowVersion> {

@@ -467,6 +467,7 @@ impl SimStorageNode {
                         | Reply::PurgeStatus(_)
                         | Reply::Fetched { .. }
                         | Reply::Block(_)
+                        | Reply::Blocks(_)
                         | Reply::Piece { .. }
                         | Reply::Unheld { .. }
                 );

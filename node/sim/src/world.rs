@@ -61,6 +61,8 @@ pub struct SimConfig {
     pub round_sharing: RoundSharing,
     /// Many clients update a few rows with autocommit statements.
     pub hot_rows: bool,
+    /// Each instance has its own rows, between those of the others. Without faults, no transaction may lose a conflict.
+    pub disjoint_keys: bool,
     /// Clients also increment counters under row locks, XA, named locks and table locks.
     pub counters: bool,
     /// Writes are logged, and every instance reads the binary log.
@@ -95,6 +97,7 @@ impl SimConfig {
             range_reads: false,
             round_sharing: RoundSharing::UnderLoad,
             hot_rows: false,
+            disjoint_keys: false,
             counters: false,
             binary_log: false,
             cluster_row_locks: false,
@@ -241,6 +244,9 @@ impl Simulation {
         }
         if let Some(bytes) = setup.fragment_bytes {
             workload.bulk_bytes = Some((0, bytes));
+        }
+        if setup.disjoint_keys {
+            workload.divide_rows_among(setup.instances as u64);
         }
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;

@@ -8,6 +8,7 @@ mod binary_log;
 mod certificates;
 mod cluster_locks;
 mod cluster_settings;
+mod conflicts;
 mod consistency;
 mod console;
 mod container;

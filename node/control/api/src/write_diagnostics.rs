@@ -46,8 +46,12 @@ pub struct Conflict {
     pub at: f64,
     /// The table, as `database.table`.
     pub table: String,
-    /// The row's primary key, as far as it can be displayed.
+    /// The index in which the transactions met.
+    pub index: Option<String>,
+    /// The key in that index, as far as it can be displayed.
     pub row: String,
+    /// What the transactions had in common: `row`, `range`, `reference` or `definition`. Empty before release 0.3.0.
+    pub cause: String,
     /// The writer slot number of the instance that won the conflict, once it is known. In multi-master mode
     /// this is the instance's ordinal.
     pub winner: Option<u16>,

@@ -389,7 +389,7 @@ pub(crate) struct UpArgs {
     /// Return when the cluster is ready, and keep it running in the background until `down`.
     #[arg(long)]
     pub(crate) detach: bool,
-    /// Size of each instance's row cache, in bytes. Default: 256 MiB.
+    /// Size of each instance's row cache, in bytes. Default: a sixteenth of the host's memory, between 256 MiB and 1 GiB.
     #[arg(long, value_name = "BYTES")]
     pub(crate) cache_bytes: Option<u64>,
     /// Proxy all connections between nodes so that `partition` can simulate network partitions. The proxy

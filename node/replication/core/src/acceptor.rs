@@ -82,8 +82,7 @@ pub trait AcceptorRowReader {
         true
     }
     /// Returns the applied transactions that are not visible at `known`, or `None` if some are unavailable.
-    /// This avoids a lookup for every key of a large transaction, and is required to accept a transaction
-    /// that seals keys.
+    /// This avoids a lookup for every key of a large transaction.
     fn applied_since(&mut self, _known: &VersionVector) -> Option<Vec<SharedTxn>> {
         None
     }

@@ -24,11 +24,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::block::{BlockApplyResult, CachedBlock, CachedRow};
+use self::block::{BlockApplyResult, CachedBlock};
 use self::purge::TombstoneIndex;
-use crate::ids::{Key, TxnId, VersionVector};
-use crate::txn::{KeyRange, SharedTxn, Write};
-use crate::wire::{self, ChangeFeedItem, RowVersion};
+use crate::ids::{Key, KeyVersion, VersionVector};
+use crate::txn::{KeyRange, SharedTxn};
+use crate::wire::{self, ChangeFeedItem, ChunkRow, JoinedBytes, RowChunk, RowVersion};
 
 /// Selects which version of a row a read returns.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,15 @@ pub enum ReadView<'a> {
     Newest,
     /// The newest version visible in the snapshot.
     Snapshot(&'a VersionVector),
+}
+
+impl ReadView<'_> {
+    fn sees(self, version: KeyVersion) -> bool {
+        match self {
+            ReadView::Newest => true,
+            ReadView::Snapshot(snapshot) => snapshot.sees(version.txn),
+        }
+    }
 }
 
 /// The snapshots that may still be read, oldest first. The last entry is a lower bound for the next snapshot.
@@ -67,9 +76,9 @@ pub struct CacheGap {
 }
 
 #[derive(Debug)]
-pub enum CacheLookup<'a> {
+pub enum CacheLookup {
     /// The key is cached. Holds the visible version, which may be a tombstone, or `None` if there is none.
-    Hit(Option<&'a RowVersion>),
+    Hit(Option<RowVersion>),
     /// The key is not cached. The gap starts at the key.
     Miss(CacheGap),
 }
@@ -107,7 +116,8 @@ struct PendingFetch {
 impl PendingFetch {
     /// Records the transaction's writes that fall within the fetched range.
     fn collect(&mut self, txn: &SharedTxn) {
-        for write in txn.writes.iter().filter(|write| self.gap.contains(&write.key)) {
+        let first = txn.writes.partition_point(|write| write.key < self.gap.start);
+        for write in txn.writes[first..].iter().take_while(|write| self.gap.contains(&write.key)) {
             let value = write.value.as_ref().map(|value| Bytes::copy_from_slice(value));
             let copy = RowVersion { ver: write.version(txn.id), value };
             self.changes.push((Bytes::copy_from_slice(&write.key), copy));
@@ -208,11 +218,13 @@ impl Cache {
         CacheStats { blocks: self.blocks.len(), ..self.stats }
     }
 
-    pub fn get(&self, key: &[u8], view: ReadView<'_>) -> CacheLookup<'_> {
+    pub fn get(&self, key: &[u8], view: ReadView<'_>) -> CacheLookup {
         match self.block_at(key) {
             Some((_, block)) => {
                 block.touch();
-                CacheLookup::Hit(block.row(key).and_then(|row| row.visible_version(view)))
+                CacheLookup::Hit(
+                    block.rows.find(key).find_version(|ver| view.sees(ver), &mut JoinedBytes::default()),
+                )
             }
             None => CacheLookup::Miss(CacheGap {
                 start: Bytes::copy_from_slice(key),
@@ -228,14 +240,19 @@ impl Cache {
         end: Option<&[u8]>,
         reverse: bool,
         view: ReadView<'_>,
-        visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
+        visit: &mut dyn FnMut(Key, RowVersion) -> bool,
     ) -> CacheScanOutcome {
         if end.is_some_and(|end| end <= start) {
             return CacheScanOutcome::Exhausted;
         }
+        let mut joined = JoinedBytes::default();
+        let visit = |row: ChunkRow<'_>| {
+            let version = row.find_version(|ver| view.sees(ver), &mut joined);
+            version.is_none_or(|version| visit(row.joined_key(&mut joined), version))
+        };
         match reverse {
-            false => self.scan_forward(start, end, view, visit),
-            true => self.scan_backward(start, end, view, visit),
+            false => self.scan_forward(start, end, visit),
+            true => self.scan_backward(start, end, visit),
         }
     }
 
@@ -243,8 +260,7 @@ impl Cache {
         &self,
         start: &[u8],
         end: Option<&[u8]>,
-        view: ReadView<'_>,
-        visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
+        mut visit: impl FnMut(ChunkRow<'_>) -> bool,
     ) -> CacheScanOutcome {
         let mut at = start;
         let first = self.block_at(at).map_or(start, |(from, _)| &from[..]);
@@ -253,20 +269,13 @@ impl Cache {
                 break;
             }
             block.touch();
-            for row in &block.rows[block.lower_bound(at)..] {
-                if end.is_some_and(|end| &row.key[..] >= end) {
-                    return CacheScanOutcome::Exhausted;
-                }
-                if row.visible_version(view).is_some_and(|version| !visit(&row.key, version)) {
-                    return CacheScanOutcome::Stopped;
-                }
+            let is_last = block.extends_to_bound(end);
+            if !block.rows.range((&from[..] < at).then_some(at), end.filter(|_| is_last)).all(&mut visit) {
+                return CacheScanOutcome::Stopped;
             }
             match &block.end {
-                None => return CacheScanOutcome::Exhausted,
-                Some(border) if end.is_some_and(|end| &border[..] >= end) => {
-                    return CacheScanOutcome::Exhausted;
-                }
-                Some(border) => at = border,
+                Some(border) if !is_last => at = border,
+                _ => return CacheScanOutcome::Exhausted,
             }
         }
         CacheScanOutcome::Gap(CacheGap { start: Bytes::copy_from_slice(at), end: self.next_block_start(at) })
@@ -276,8 +285,7 @@ impl Cache {
         &self,
         start: &[u8],
         end: Option<&[u8]>,
-        view: ReadView<'_>,
-        visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
+        mut visit: impl FnMut(ChunkRow<'_>) -> bool,
     ) -> CacheScanOutcome {
         let mut bound = end;
         let upper = end.map_or(Bound::Unbounded, Bound::Excluded);
@@ -288,14 +296,8 @@ impl Cache {
                 break;
             }
             block.touch();
-            let count = bound.map_or(block.rows.len(), |bound| block.lower_bound(bound));
-            for row in block.rows[..count].iter().rev() {
-                if &row.key[..] < start {
-                    return CacheScanOutcome::Exhausted;
-                }
-                if row.visible_version(view).is_some_and(|version| !visit(&row.key, version)) {
-                    return CacheScanOutcome::Stopped;
-                }
+            if !block.rows.range((&from[..] < start).then_some(start), bound).rev().all(&mut visit) {
+                return CacheScanOutcome::Stopped;
             }
             if &from[..] <= start {
                 return CacheScanOutcome::Exhausted;
@@ -339,16 +341,6 @@ impl Cache {
         self.fetches.remove(&id);
     }
 
-    /// Copies a response's large values so that they do not keep a network frame alive. This is separate from
-    /// [`Cache::install`], which runs with the cache locked.
-    pub fn detach_large_values(response: &mut wire::RowBlock) {
-        let versions = response.rows.iter_mut().flat_map(|row| &mut row.versions);
-        let values = versions.filter_map(|version| version.value.as_mut());
-        values.filter(|value| value.len() >= block::UNSHARED_VALUE_MIN_BYTES).for_each(|value| {
-            *value = Bytes::copy_from_slice(value);
-        });
-    }
-
     /// Inserts a fetch response into the cache and ends the fetch, even on failure. The caller runs eviction
     /// after reading the new rows.
     pub fn install(
@@ -361,25 +353,34 @@ impl Cache {
         if response.purged {
             self.begin_purging();
         }
-        let (start, mut block) = validate_response(&fetch, response, horizon)?;
-        for (key, version) in &fetch.changes {
-            if *key >= start
-                && block.covers(key)
-                && block.apply(key, version, horizon) == BlockApplyResult::MissingVersion
-            {
-                return Err(BlockInstallError::Malformed(
-                    "a row version is missing between the storage node's response and the replication stream",
-                ));
-            }
-        }
+        let (start, end) = validate_response(&fetch, &response)?;
         self.change_count += 1;
-        self.last_installed = self.uncovered_ranges(&start, block.end.as_ref());
-        for (start, end) in self.last_installed.clone() {
-            let from = block.lower_bound(&start);
-            let to = end.as_ref().map_or(block.rows.len(), |end| block.lower_bound(end));
-            self.insert_rows(start, end, &block.rows[from..to]);
+        let parts = self.uncovered_ranges(&start, end.as_ref());
+        let mut chunks = response.rows.chunks;
+        if chunks.is_empty() {
+            chunks.push(RowChunk::default());
         }
-        Ok(())
+        self.insert_chunks(chunks, &parts, horizon);
+        let is_new = |key: &Key| {
+            parts.iter().any(|(start, end)| start <= key && end.as_ref().is_none_or(|end| key < end))
+        };
+        let mut is_complete = true;
+        for change in fetch.changes.iter().filter(|(key, _)| is_new(key)) {
+            self.apply_to_block(
+                std::slice::from_ref(change),
+                |(key, version)| (key, version.clone()),
+                horizon,
+            );
+            is_complete &= self.contains(&change.0);
+        }
+        for (start, end) in &parts {
+            self.merge_with_previous(start);
+            end.iter().for_each(|end| self.merge_with_previous(end));
+        }
+        self.last_installed = parts;
+        is_complete.then_some(()).ok_or(BlockInstallError::Malformed(
+            "a row version is missing between the storage node's response and the replication stream",
+        ))
     }
 
     /// Returns the parts of the range that no block covers. Other fetches may have filled the rest.
@@ -404,21 +405,37 @@ impl Cache {
         parts
     }
 
-    fn insert_rows(&mut self, start: Key, end: Option<Key>, rows: &[CachedRow]) {
-        let parts = block::split_into_blocks(rows);
-        let before = self.blocks.range::<Key, _>(..&start).next_back().map(|(key, _)| key.clone());
-        let mut at = start;
-        for (number, part) in parts.iter().enumerate() {
-            let border = parts.get(number + 1).map(|next| Bytes::copy_from_slice(&rows[next.start].key));
-            let last = border.is_none();
-            let border = border.or_else(|| end.clone());
-            self.add(at.clone(), CachedBlock::new(border.clone(), rows[part.clone()].to_vec()));
-            if last {
-                self.merge_with_next(&at);
+    /// Adds the rows that lie within `parts` as blocks. A chunk that lies within one part is not packed again.
+    fn insert_chunks(
+        &mut self,
+        chunks: Vec<RowChunk>,
+        parts: &[(Key, Option<Key>)],
+        horizon: &ActiveSnapshots,
+    ) {
+        let first_key = |chunk: &RowChunk| Some(chunk.iter().next()?.key().to_bytes());
+        let (mut chunks, mut from) = (chunks.into_iter().peekable(), Key::new());
+        while let Some(mut chunk) = chunks.next() {
+            let to = chunks.peek().and_then(first_key);
+            chunk.unpacked.iter_mut().for_each(|row| block::prune_versions(&mut row.versions, horizon));
+            for (start, end) in parts {
+                let (start, end) = (start.max(&from), end.iter().chain(&to).min());
+                if end.is_some_and(|end| end <= start) {
+                    continue;
+                }
+                let rows = chunk.range(Some(start), end.map(|end| &end[..]));
+                let block = match rows.len() == chunk.packed.len() + chunk.unpacked.len() {
+                    true => CachedBlock::new(end.cloned(), std::mem::take(&mut chunk)),
+                    false => CachedBlock::pack(end.cloned(), rows, |_| {}),
+                };
+                self.add(start.clone(), block);
             }
-            at = border.unwrap_or_default();
+            from = to.unwrap_or_default();
         }
-        if let Some(before) = before {
+    }
+
+    /// Merges the last block that starts before `key` with the next one, if they are adjacent and small.
+    fn merge_with_previous(&mut self, key: &Key) {
+        if let Some(before) = self.blocks.range::<Key, _>(..key).next_back().map(|(start, _)| start.clone()) {
             self.merge_with_next(&before);
         }
     }
@@ -497,7 +514,11 @@ impl Cache {
         }
         let mut writes = &txn.writes[..];
         while let Some(first) = writes.first() {
-            let done = match self.apply_to_block(txn.id, writes, horizon) {
+            let done = match self.apply_to_block(
+                writes,
+                |write| (&write.key, RowVersion { ver: write.version(txn.id), value: write.value.clone() }),
+                horizon,
+            ) {
                 0 => match self.next_block_start(&first.key) {
                     Some(next) => writes.partition_point(|write| write.key < next),
                     None => return,
@@ -511,32 +532,37 @@ impl Cache {
     /// Applies a prefix of `writes` to the cached block that covers the first write. Stops at the end of the
     /// block, or when the block grows too large. Returns the number of writes applied, or 0 if no block
     /// covers the first write.
-    fn apply_to_block(&mut self, txn: TxnId, writes: &[Write], horizon: &ActiveSnapshots) -> usize {
-        let upper = Bound::Included(&writes[0].key[..]);
-        let last = self.blocks.range_mut::<[u8], _>((Bound::Unbounded, upper)).next_back();
-        let Some((start, block)) = last.filter(|(_, block)| block.covers(&writes[0].key)) else { return 0 };
-        let bytes = block.bytes();
-        let (mut done, mut applied) = (0, BlockApplyResult::Applied);
-        while let Some(write) = writes.get(done).filter(|write| block.covers(&write.key)) {
-            let version = RowVersion { ver: write.version(txn), value: write.value.clone() };
-            applied = block.apply(&write.key, &version, horizon);
-            done += 1;
+    fn apply_to_block<W>(
+        &mut self,
+        writes: &[W],
+        to_version: impl Fn(&W) -> (&Key, RowVersion),
+        horizon: &ActiveSnapshots,
+    ) -> usize {
+        let mut last_key = to_version(&writes[0]).0;
+        let last = self.blocks.range_mut::<Key, _>(..=last_key).next_back();
+        let Some((start, block)) = last.filter(|(_, block)| block.covers(last_key)) else { return 0 };
+        let (bytes, mut done, mut deleted_by) = (block.bytes(), 0, None);
+        let mut applied = BlockApplyResult::Applied;
+        while let Some((key, version)) =
+            writes.get(done).map(&to_version).filter(|(key, _)| block.covers(key))
+        {
+            applied = block.apply(key, &version, horizon);
+            deleted_by = deleted_by.or(version.value.is_none().then_some(version.ver.txn));
+            (done, last_key) = (done + 1, key);
             if applied == BlockApplyResult::MissingVersion || block.is_too_large() {
                 break;
             }
         }
         if let Some(tombstones) = &mut self.tombstones {
-            tombstones
-                .track_block(start, writes[..done].iter().any(|write| write.value.is_none()).then_some(txn));
+            tombstones.track_block(start, deleted_by);
         }
-        let at_end = block.rows.last().is_some_and(|row| row.key == writes[done - 1].key);
-        let upper = block.split(at_end);
+        let incomplete = (applied == BlockApplyResult::MissingVersion).then(|| start.clone());
+        let upper = if incomplete.is_none() { block.repack(last_key, horizon) } else { None };
         self.stats.bytes = self.stats.bytes - bytes + block.bytes();
-        let start = (applied == BlockApplyResult::MissingVersion).then(|| start.clone());
         if let Some((border, upper)) = upper {
             self.add(border, upper);
         }
-        if let Some(start) = start {
+        if let Some(start) = incomplete {
             // A missing version means that the block was incomplete. Drop it so that it is fetched again.
             self.remove(&start);
         }
@@ -587,13 +613,13 @@ impl Cache {
         }
     }
 
-    /// Calls `each` with the first key (if any) and row count of every cached block in the range, until it
-    /// returns false. Returns whether all blocks were visited.
+    /// Calls `each` with the start and the row count of every cached block in the range, until it returns
+    /// false. Returns whether all blocks were visited.
     pub fn for_each_block(
         &self,
         start: &[u8],
         end: Option<&[u8]>,
-        each: &mut dyn FnMut(Option<&Key>, usize) -> bool,
+        each: &mut dyn FnMut(&Key, usize) -> bool,
     ) -> bool {
         let first = self.block_at(start).map_or(start, |(from, _)| &from[..]);
         let upper = match end {
@@ -601,10 +627,9 @@ impl Cache {
             Some(end) => Bound::Excluded(end),
             None => Bound::Unbounded,
         };
-        self.blocks.range::<[u8], _>((Bound::Included(first), upper)).all(|(_, block)| {
-            let to = end.map_or(block.rows.len(), |end| block.lower_bound(end));
-            let from = block.lower_bound(start).min(to);
-            each(block.rows[from..to].first().map(|row| &row.key), to - from)
+        self.blocks.range::<[u8], _>((Bound::Included(first), upper)).all(|(from, block)| {
+            let is_whole = &from[..] >= start && !end.is_some_and(|end| block.covers(end));
+            each(from, if is_whole { block.len() } else { block.rows.range(Some(start), end).len() })
         })
     }
 
@@ -635,13 +660,12 @@ impl CacheGap {
     }
 }
 
-/// Checks that a storage node's response matches the fetch, and trims it to the key range for which
+/// Checks that a storage node's response matches the fetch. Returns the part of its key range for which
 /// concurrent writes were recorded.
 fn validate_response(
     fetch: &PendingFetch,
-    response: wire::RowBlock,
-    horizon: &ActiveSnapshots,
-) -> Result<(Key, CachedBlock), BlockInstallError> {
+    response: &wire::RowBlock,
+) -> Result<(Key, Option<Key>), BlockInstallError> {
     let CacheGap { start, end } = &fetch.gap;
     if !response.at.covers(&fetch.at_least) {
         return Err(BlockInstallError::Malformed(
@@ -660,26 +684,14 @@ fn validate_response(
             "the storage node's response does not cover the requested key range",
         ));
     }
-    let sorted = response.rows.is_sorted_by(|a, b| a.key < b.key);
-    let within = response.rows.first().is_none_or(|row| row.key >= response.start)
-        && response.rows.last().is_none_or(|row| response.end.as_ref().is_none_or(|end| row.key < *end));
-    let chains = response
-        .rows
-        .iter()
-        .all(|row| !row.versions.is_empty() && row.versions.is_sorted_by(|a, b| a.ver.height > b.ver.height));
-    if !(sorted && within && chains) {
-        return Err(BlockInstallError::Malformed("the rows in the storage node's response are out of order"));
+    let (first, last) = (response.rows.rows().next(), response.rows.rows().next_back());
+    if first.is_some_and(|row| row.key().compare(&response.start).is_lt())
+        || last.zip(response.end.as_ref()).is_some_and(|(row, end)| row.key().compare(end).is_ge())
+    {
+        return Err(BlockInstallError::Malformed(
+            "the storage node's response has rows outside its key range",
+        ));
     }
-    let start = Bytes::copy_from_slice(start.max(&response.start));
-    let end = if reaches(&response.end, end) { end.clone() } else { response.end };
-    let rows = response.rows.into_iter().filter(|row| row.key >= start);
-    let rows = rows.filter(|row| end.as_ref().is_none_or(|end| row.key < *end));
-    let rows: Vec<CachedRow> = rows
-        .map(|row| {
-            let mut versions = row.versions;
-            block::prune_versions(&mut versions, horizon, |_| ());
-            CachedRow { key: row.key, versions }
-        })
-        .collect();
-    Ok((start, CachedBlock::new(end.as_deref().map(Bytes::copy_from_slice), rows)))
+    let end = if reaches(&response.end, end) { end } else { &response.end };
+    Ok((Bytes::copy_from_slice(start.max(&response.start)), end.as_deref().map(Bytes::copy_from_slice)))
 }

@@ -72,6 +72,8 @@ pub enum MemberStep {
         group: GroupId,
         proposal: Proposal,
         members: usize,
+        /// Whether a large commit may have replaced a base. The member must then read the keys first.
+        is_suspect: bool,
     },
     Finished(Result<(), CommitError>),
 }
@@ -99,6 +101,8 @@ struct CommitGroup<W> {
     predecessor: Option<GroupId>,
     successor: Option<GroupId>,
     wakers: BTreeMap<LockOwner, W>,
+    /// Whether a large commit may have written one of the keys.
+    is_suspect: bool,
 }
 
 impl<W> CommitGroup<W> {
@@ -295,8 +299,9 @@ impl<W> CommitGroups<W> {
         let bytes = member_bytes(locked, &changes, self.mode).expect("the transaction may be a member");
         assert!(self.can_join(owner, bytes), "the transaction cannot join a group yet");
         self.rebase(owner, locked);
-        let (writes, checks) = locked_keys::build_write_set(locked, changes, self.mode);
+        let (writes, checks) = locked_keys::build_write_set(locked, changes, Vec::new(), self.mode);
         let keys: Vec<Key> = writes.iter().map(|write| write.key.clone()).collect();
+        keys.iter().for_each(|key| _ = locked.remove(key));
         let id = self.open_group(owner).unwrap_or_else(|| self.create_group(owner, &keys));
         let gather_until = now + self.turns.gather_timeout();
         let group = self.group_mut(id);
@@ -342,6 +347,7 @@ impl<W> CommitGroups<W> {
             predecessor,
             successor: None,
             wakers: BTreeMap::new(),
+            is_suspect: false,
         };
         self.groups.insert(id, group);
         id
@@ -401,7 +407,12 @@ impl<W> CommitGroups<W> {
             group.writes.values_mut().zip(&writes).for_each(|(kept, write)| kept.base = write.base);
         }
         let proposal = Proposal { ticket: 0, deps: applied.clone(), writes, checks, bulk: None };
-        MemberStep::Propose { group: id, proposal, members: group.members.len() }
+        MemberStep::Propose {
+            group: id,
+            proposal,
+            members: group.members.len(),
+            is_suspect: group.is_suspect,
+        }
     }
 
     /// Records the outcome of a group's proposal. A committed group must have been applied.
@@ -491,11 +502,17 @@ impl<W> CommitGroups<W> {
         let is_overwritten = |group: &CommitGroup<W>| {
             let inherited = group.predecessor.map(|id| &self.groups[&id].writes);
             let mut keys = group.writes.keys().chain(group.checks.keys());
-            keys.any(|key| is_written(key) && !inherited.is_some_and(|writes| writes.contains_key(key)))
+            let is_inherited =
+                |key| txn.bulk.is_none() && inherited.is_some_and(|writes| writes.contains_key(key));
+            keys.any(|key| is_written(key) && !is_inherited(key))
         };
         let stale = self.unproposed_groups().filter(|id| is_overwritten(&self.groups[id]));
         for id in stale.collect::<Vec<_>>() {
-            self.fail(id, &CommitError::Conflict("a row was changed by another transaction".to_owned()));
+            match self.groups.get_mut(&id) {
+                Some(group) if txn.bulk.is_some() => group.is_suspect = true,
+                _ => self
+                    .fail(id, &CommitError::Conflict("a row was changed by another transaction".to_owned())),
+            }
         }
     }
 

@@ -10,7 +10,6 @@ use crate::coordinator::Millis;
 use crate::ids::{ConnectionId, Epoch, Incarnation, TxnId, VersionVector, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::lease::WriterLeaseGrantor;
-use crate::purge;
 use crate::read_leases::ReadLeaseGrantor;
 use crate::wire::{
     InstanceAddress, InstanceInfo, InstanceRole, PeerIdentity, ReachableQuorum, Reply, WriterSlotInfo,
@@ -198,11 +197,10 @@ impl ConnectedInstances {
         }
     }
     /// Returns whether at least one instance is known and all known instances, including recently
-    /// disconnected ones, support tombstone purging. Without any instance, the node cannot tell which release
+    /// disconnected ones, support a wire version. Without any instance, the node cannot tell which release
     /// the instances run.
-    pub(crate) fn all_support_purge(&self) -> bool {
-        !self.entries.is_empty()
-            && self.entries.values().all(|entry| entry.version >= purge::MIN_WIRE_VERSION)
+    pub fn all_support(&self, version: u8) -> bool {
+        !self.entries.is_empty() && self.entries.values().all(|entry| entry.version >= version)
     }
     /// Records an instance's [`crate::wire::Request::InstanceAttributes`]. Returns false if `connection` is
     /// not its current connection.

@@ -59,6 +59,11 @@ impl DeadRanges {
         self.end_of_range_at(key).is_some()
     }
 
+    /// Returns whether all keys that begin with `prefix` are dead.
+    pub fn contains_prefix(&self, prefix: &[u8]) -> bool {
+        self.end_of_range_at(prefix).is_some_and(|end| !end.starts_with(prefix))
+    }
+
     /// Returns whether all keys from `first` to `last` are dead.
     pub fn covers(&self, first: &[u8], last: &[u8]) -> bool {
         self.end_of_range_at(first).is_some_and(|end| *last < **end)

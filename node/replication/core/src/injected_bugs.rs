@@ -50,6 +50,14 @@ pub enum InjectedBug {
     DirectOutcomeNotRepeated,
     /// An instance that relays votes omits the read lease holders that the storage nodes reported.
     RelayDropsLeaseHolders,
+    /// A relay distributes a transaction as committed although only some storage nodes have accepted it.
+    RelayCommitsOnMinority,
+    /// A relay reports that the readers have applied a commit as soon as it has sent the commit to them.
+    RelayReportsUnappliedCommit,
+    /// A transaction is aborted because its keys lie within the key ranges that summarize a large commit.
+    SummaryAborts,
+    /// A transaction does not check whether a large commit has changed its locked keys.
+    SummaryIgnored,
     /// A storage node accepts a transaction that seals a key (for example, deletes a referenced row) without
     /// looking for other transactions' read checks of that key.
     SealIgnored,

@@ -10,7 +10,7 @@
 //! ([`StorageLinks`]) and reads ([`BlockReadTracker`], [`ReadIndexTracker`]). Its submodules manage the writer slot
 //! (`writer_slot`), pending commits (`commits`, `recent_commits`), unsent decisions (`decisions`), the feed
 //! (`change_feed`), and the messages to and from other instances (`direct_links`, `direct_commits`,
-//! `shared_rounds`, `round_packer`). A driver feeds it every event and performs the resulting actions in order.
+//! `shared_rounds`, `round_packer`, `distribution`). A driver feeds it every event and performs the resulting actions in order.
 //!
 //! Invariants: everything that a response relies on is applied before the response is sent. A writer stops
 //! counting a node's lease before it closes the connection to that node, and keeps enforcing its lease until
@@ -21,6 +21,7 @@ mod commits;
 mod decisions;
 mod direct_commits;
 mod direct_links;
+mod distribution;
 mod own_liveness;
 mod reads;
 mod recent_commits;
@@ -50,6 +51,7 @@ use commits::{NodeRefusals, PendingCommits};
 use decisions::DecisionOutbox;
 use direct_commits::DirectCommits;
 use direct_links::DirectLinks;
+use distribution::CommitDistribution;
 use recent_commits::RecentCommits;
 use round_packer::RoundPacker;
 use shared_rounds::SharedRounds;
@@ -125,8 +127,8 @@ pub enum SessionResponse<A: ReplyHandleTypes> {
     /// An applied version vector that includes every commit acknowledged before the request, or the reason
     /// for the failure.
     ReadIndex(A::ReadIndex, Result<VersionVector, String>),
-    /// The block of rows, or the reason for the failure.
-    BlockRead(A::BlockRead, Result<RowBlock, String>),
+    /// The blocks of at least the first requested range, or the reason for the failure.
+    BlockRead(A::BlockRead, Result<Vec<RowBlock>, String>),
     /// The writer slot is released, and the storage nodes were notified.
     StepDown(A::StepDown),
 }
@@ -237,6 +239,7 @@ pub struct InstanceStateMachine<A: ReplyHandleTypes> {
     direct_commits: DirectCommits,
     shared_rounds: SharedRounds,
     packer: RoundPacker,
+    distribution: CommitDistribution,
     recent_commits: RecentCommits,
     refusals: NodeRefusals,
     own_liveness: own_liveness::OwnLiveness,
@@ -272,6 +275,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             direct_commits: DirectCommits::default(),
             shared_rounds: SharedRounds::default(),
             packer: RoundPacker::default(),
+            distribution: CommitDistribution::default(),
             recent_commits: RecentCommits::default(),
             refusals: NodeRefusals::new(quorum),
             own_liveness: own_liveness::OwnLiveness::default(),
@@ -468,9 +472,14 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     fn announce_decision(&mut self, body: &SharedTxn, outcome: TxnOutcome, out: &mut Vec<InstanceAction<A>>) {
         let txn = body.id;
         out.push(InstanceAction::Decided(txn, outcome));
-        self.send_outcome_directly(body, outcome, out);
+        let distributed_to = self.distribution.recipients_of(txn);
+        self.send_outcome_directly(body, outcome, |slot| !distributed_to.contains(slot), out);
         self.shared_rounds.load.on_decided(txn, self.time);
         match outcome {
+            // The relay sends the decision with its next round.
+            TxnOutcome::Commit if self.includes_other_instances(distributed_to) => {
+                self.decisions.forward(txn)
+            }
             TxnOutcome::Commit => self.decisions.queue_commit(txn, self.time, self.round_trip_timeout()),
             TxnOutcome::Abort => {
                 out.push(InstanceAction::Broadcast(Request::Decide { txn, outcome, body: None }))
@@ -568,11 +577,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             Reply::Feed { items, low } if self.links.is_feed_source(node) => self.apply_feed(items, low, out),
             Reply::FeedReset { at } if self.links.is_feed_source(node) => self.reset_feed(node, at, out),
             Reply::Feed { .. } | Reply::FeedReset { .. } => {}
-            Reply::Block(block) => {
-                if let Some(reader) = self.blocks.complete(block.id) {
-                    out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Ok(block))));
-                }
-            }
+            Reply::Block(block) => self.on_blocks(vec![block], out),
+            Reply::Blocks(blocks) => self.on_blocks(blocks, out),
             Reply::ReadRefused { id, reason } => self.on_block_read_refused(node, id, reason, out),
             Reply::ReadLater { id } => {
                 if self.blocks.on_retry_later(id, self.now) == Some(true) {
@@ -620,7 +626,9 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         self.poll_read_index(out);
         self.poll_read_leases(out);
         self.poll_block_reads(out);
-        self.poll_round_packer(out);
+        self.pass_on_votes(out);
+        self.poll_distribution(out);
+        self.send_round_if_due(out);
         self.poll_direct_links(out);
     }
 

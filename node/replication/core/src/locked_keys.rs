@@ -29,6 +29,8 @@ pub struct LockedKey {
     /// Whether a deletion of the key is written even if no committed row exists, so that it conflicts with
     /// concurrent writes of the key.
     pub needs_tombstone: bool,
+    /// Whether the key is an index entry that no transaction can write without writing its locked row.
+    pub follows_row: bool,
 }
 
 impl LockedKey {
@@ -57,7 +59,16 @@ pub fn record_lock(
 ) -> bool {
     let base = version.map(|version| version.ver);
     let live = version.is_some_and(|version| version.value.is_some());
-    let new = LockedKey { mode, base, live, check, sealed: false, for_update: false, needs_tombstone: false };
+    let new = LockedKey {
+        mode,
+        base,
+        live,
+        check,
+        sealed: false,
+        for_update: false,
+        needs_tombstone: false,
+        follows_row: false,
+    };
     let locked = locked.entry(key.clone()).or_insert(new);
     if !locked.covers(mode) {
         locked.mode = mode;
@@ -70,26 +81,30 @@ pub fn record_lock(
 }
 
 /// Builds a transaction's writes and, in multi-master mode, its read checks. Every changed key must be
-/// locked.
+/// locked. `unlocked` has further writes, in key order.
 pub fn build_write_set(
-    locked: &mut KeyMap<LockedKey>,
+    locked: &KeyMap<LockedKey>,
     changes: BTreeMap<Key, Option<Bytes>>,
+    unlocked: Vec<Write>,
     mode: ClusterMode,
 ) -> (Vec<Write>, Vec<ReadCheck>) {
-    let (mut writes, mut checks) = (Vec::new(), Vec::new());
+    let (has_unlocked, mut writes, mut checks) = (!unlocked.is_empty(), unlocked, Vec::new());
     for (key, value) in changes {
         let held @ LockedKey { base, sealed, .. } = locked[&key];
         // A key that is not written keeps its read check, if it had one.
         if held.is_written_by(value.as_ref()) {
-            locked.remove(&key);
             if sealed && mode == ClusterMode::MultiMaster {
                 checks.push(ReadCheck { key: key.clone(), base });
             }
             writes.push(Write { key, base, value });
         }
     }
+    if has_unlocked {
+        writes.sort_by(|a, b| a.key.cmp(&b.key));
+    }
     if mode == ClusterMode::MultiMaster && !writes.is_empty() {
-        let checked = locked.iter().filter(|(_, locked)| locked.check);
+        let is_written = |key: &Key| writes.binary_search_by(|write| write.key.cmp(key)).is_ok();
+        let checked = locked.iter().filter(|(key, locked)| locked.check && !is_written(key));
         checks.extend(checked.map(|(key, locked)| ReadCheck { key: key.clone(), base: locked.base }));
         checks.sort_by(|a, b| a.key.cmp(&b.key));
     }

@@ -25,7 +25,7 @@ use smallvec::SmallVec;
 use self::messages::ListedLock;
 use self::ranges::{GapLocks, InsertedKeys};
 use crate::ids::{Key, KeyMap};
-use crate::txn::{KeyRange, Txn};
+use crate::txn::KeyRange;
 
 pub mod client;
 pub mod messages;
@@ -228,15 +228,6 @@ impl LockTable {
         self.gap_locks.get(&owner).is_some_and(|gaps| gaps.overlaps(first, last))
     }
 
-    /// Returns whether `writer` may write a key that the owner has gap-locked. A large transaction is judged
-    /// by the key ranges that summarize its writes.
-    pub fn is_gap_written_by(&self, owner: LockOwner, writer: &Txn) -> bool {
-        self.gap_locks.get(&owner).is_some_and(|gaps| match &writer.bulk {
-            Some(bulk) => bulk.ranges.iter().any(|written| gaps.overlaps(&written.first, &written.last)),
-            None => writer.writes.iter().any(|write| gaps.contains(&write.key)),
-        })
-    }
-
     fn wait_for_owners(&mut self, owner: LockOwner, key: &Key, mut others: Vec<LockOwner>) -> AcquireResult {
         // Sort, so that the cycle that deadlock detection finds does not depend on the order of a hash map.
         others.sort_unstable();
@@ -364,17 +355,16 @@ impl LockTable {
         self.keys.shard(key).get(key).into_iter().flat_map(|entry| entry.holders.iter().copied())
     }
 
-    /// Returns the locked keys within the sorted `ranges`, each with its holders.
-    pub fn holders_within(&self, ranges: &[KeyRange]) -> Vec<(&Key, LockOwner)> {
-        let within = |key: &Key| {
-            let next = ranges.partition_point(|range| range.last < *key);
-            ranges.get(next).is_some_and(|range| range.first <= *key)
-        };
-        let locked = self.keys.shards.iter().flatten().filter(|(key, _)| within(key));
-        let each = locked.flat_map(|(key, entry)| entry.holders.iter().map(move |(owner, _)| (key, *owner)));
-        let mut found: Vec<(&Key, LockOwner)> = each.collect();
-        found.sort();
-        found
+    /// Returns the keys that the owner has locked within the sorted `ranges`.
+    pub fn keys_within<'a>(
+        &'a self,
+        owner: LockOwner,
+        ranges: &'a [KeyRange],
+    ) -> impl Iterator<Item = &'a Key> {
+        self.held.get(&owner).into_iter().flat_map(|held| &held.keys).filter(|key| {
+            let next = ranges.partition_point(|range| range.last < **key);
+            ranges.get(next).is_some_and(|range| range.first <= **key)
+        })
     }
 
     /// Lists every wait with the locks that block it, and the holders of at most `limit` other keys.

@@ -256,10 +256,16 @@ impl<C> CommitAckQueue<C> {
     pub(crate) fn applied(&mut self, incarnation: Incarnation, applied: &VersionVector) {
         self.applied.entry(incarnation).or_default().join(applied);
     }
+    pub(crate) fn applied_txn(&mut self, incarnation: Incarnation, txn: TxnId) {
+        self.applied.entry(incarnation).or_default().advance(txn.writer_slot, txn.position());
+    }
+    /// Returns whether the instance has reported applying the commit.
+    pub(crate) fn has_applied(&self, reader: Incarnation, txn: TxnId) -> bool {
+        self.applied.get(&reader).is_some_and(|applied| applied.sees(txn))
+    }
     /// Returns whether the instance has not reported applying the oldest waiting commit.
     pub(crate) fn is_lagging(&self, reader: Incarnation) -> bool {
-        let is_applied = |txn| self.applied.get(&reader).is_some_and(|applied| applied.sees(txn));
-        self.waiting.first().is_some_and(|oldest| !is_applied(oldest.txn))
+        self.waiting.first().is_some_and(|oldest| !self.has_applied(reader, oldest.txn))
     }
     /// Drops the applied positions of instances that are no longer known.
     pub(crate) fn retain_readers(&mut self, is_known: impl Fn(Incarnation) -> bool) {

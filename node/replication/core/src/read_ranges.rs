@@ -115,7 +115,8 @@ mod tests {
             let writes = written.iter().map(|n| Write { key: key(*n), base: None, value: None }).collect();
             let small = Txn { writes, ..Txn::default() };
             prop_assert_eq!(ranges.is_written_by(&small), written.iter().any(|n| is_locked(*n)));
-            prop_assert_eq!(table.is_gap_written_by(owner, &small), ranges.is_written_by(&small));
+            let is_in_gap = |write: &Write| table.has_gap_lock_within(owner, &write.key, &write.key);
+            prop_assert_eq!(small.writes.iter().any(is_in_gap), ranges.is_written_by(&small));
 
             let (first, last) = (*written.first().expect("not empty"), *written.last().expect("not empty"));
             let record = BulkPayloadId { incarnation: Incarnation(1), number: 1 };
@@ -123,7 +124,9 @@ mod tests {
             let bulk = Some(Arc::new(BulkPayloadRef { record, bytes: 0, ranges: summary }));
             let large = Txn { bulk, ..Txn::default() };
             prop_assert_eq!(ranges.is_written_by(&large), (first..=last).any(is_locked));
-            prop_assert_eq!(table.is_gap_written_by(owner, &large), ranges.is_written_by(&large));
+            let mut summary = large.bulk.iter().flat_map(|bulk| &bulk.ranges);
+            let overlaps = summary.any(|range| table.has_gap_lock_within(owner, &range.first, &range.last));
+            prop_assert_eq!(overlaps, ranges.is_written_by(&large));
         }
     }
 }

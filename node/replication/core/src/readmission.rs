@@ -483,12 +483,13 @@ impl Readmission {
         }
         let (from, mut rows) = (*from, rows.clone());
         rows.blocks_vector.join(&block.at);
-        let bytes = block.rows.iter().map(row_bytes).sum();
+        let copied = block.rows.to_vec();
+        let bytes = copied.iter().map(row_bytes).sum();
         self.bytes += bytes;
         if block.purged {
             self.push_action(StorageAction::PersistPurgeStage(purge::PurgeStage::Active));
         }
-        self.push_action(StorageAction::InsertCopiedRows(block.rows, bytes));
+        self.push_action(StorageAction::InsertCopiedRows(copied, bytes));
         let until = context.now + self.limits.settle_timeout_ms;
         match block.end {
             Some(next) => self.request_next_block(from, RowCopyProgress { start: next, ..rows }, context),

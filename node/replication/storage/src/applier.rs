@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::disk::{self, DiskSpace};
+use crate::format_versions::ROWS_FORMAT_WIRE_VERSION;
 use crate::inbox::DriverInput;
 use crate::node_context::StorageContext;
 use crate::reads::error_chain;
@@ -347,6 +348,9 @@ pub(crate) fn run(
 ) -> Result<(), RowStoreError> {
     let (mut reclaimer, mut reclaim_at) = (Reclaimer::default(), Instant::now());
     while let Some(batch) = shared.apply_queue.next_task(reclaim_at, || shared.reads.has_waiting_reads()) {
+        // Until the instances are upgraded too, the upgrade can be rolled back.
+        writer
+            .allow_index_trees_if(|| shared.instances.lock().registry.all_support(ROWS_FORMAT_WIRE_VERSION));
         let mut tries = 0;
         loop {
             let done = match &batch {

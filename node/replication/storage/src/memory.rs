@@ -20,6 +20,16 @@ pub fn memory_limit_fraction(container_divisor: usize, host_divisor: usize) -> u
     shares.into_iter().flatten().min().unwrap_or(usize::MAX)
 }
 
+/// Returns the size of an instance's row cache if none is configured.
+pub fn default_cache_bytes() -> usize {
+    cache_bytes_for(parse_mem_total(&read("/proc/meminfo")), container_limit())
+}
+
+/// Several instances may share a host, but a container's memory belongs to one.
+fn cache_bytes_for(host: Option<usize>, container: Option<usize>) -> usize {
+    (host.unwrap_or(0) / 16).clamp(256 << 20, 1 << 30).min(container.map_or(usize::MAX, |limit| limit / 2))
+}
+
 /// Returns the memory available for an instance's cached rows and open transactions: the container's limit
 /// minus an allowance for threads, statements, packets and incoming replicated transactions. Unlimited
 /// outside a container.
@@ -78,5 +88,13 @@ mod tests {
         assert_eq!(parse_mem_total("MemTotal:       24576 kB\nMemFree:  1 kB\n"), Some(24 << 20));
         assert_eq!(parse_mem_total("MemFree:  1 kB\n"), None);
         assert!(memory_limit_fraction(2, 16) > 1 << 20, "this machine has some");
+    }
+
+    #[test]
+    fn default_cache_follows_the_host_and_the_container() {
+        assert_eq!(cache_bytes_for(None, None), 256 << 20);
+        assert_eq!(cache_bytes_for(Some(8 << 30), None), 512 << 20);
+        assert_eq!(cache_bytes_for(Some(64 << 30), None), 1 << 30);
+        assert_eq!(cache_bytes_for(Some(64 << 30), Some(256 << 20)), 128 << 20);
     }
 }

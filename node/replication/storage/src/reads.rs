@@ -35,6 +35,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// deleted rows.
 pub(crate) const RELEASE_TOO_OLD: &str = "the volume purges deleted rows, which this node's release does not support: upgrade it to the release of the storage nodes";
 
+#[expect(clippy::large_enum_variant, reason = "most jobs are reads of blocks")]
 enum ReadJob {
     /// An instance's read of a contiguous range of rows.
     Block { connection: Arc<Connection>, request: BlockRequest },
@@ -229,8 +230,13 @@ impl ReaderPool {
     }
 }
 
-/// Returns whether a decided transaction may change a row in the read's key range.
-fn affects_read(item: &ChangeFeedItem, BlockRequest { start, end, .. }: &BlockRequest) -> bool {
+/// Returns whether a decided transaction may change a row in one of the read's key ranges.
+fn affects_read(item: &ChangeFeedItem, request: &BlockRequest) -> bool {
+    affects_range(item, &request.start, &request.end)
+        || request.more.iter().any(|range| affects_range(item, &range.start, &range.end))
+}
+
+fn affects_range(item: &ChangeFeedItem, start: &Key, end: &Option<Key>) -> bool {
     let ChangeFeedItem::Commit(txn) = item else { return false };
     let before_end = |key: &Key| end.as_ref().is_none_or(|end| key < end);
     match &txn.bulk {
@@ -257,15 +263,15 @@ fn read_block(
     if connection.sender.is_closed() {
         return;
     }
-    match store.read(|store| store.read_block(request)) {
-        Ok(block) if block.purged && connection.version < MIN_WIRE_VERSION => {
+    match store.read(|store| store.read_blocks(request)) {
+        Ok(blocks) if blocks[0].purged && connection.version < MIN_WIRE_VERSION => {
             refuse_read(connection, request.id, RELEASE_TOO_OLD)
         }
-        Ok(mut block) => {
+        Ok(mut blocks) => {
             // The rows are also valid at `at_least`, because the read was allowed to run only if no unapplied
             // transaction up to there touches them. See [`ReaderPool::unblock_unaffected_reads`].
-            block.at.join(&request.at_least);
-            let _ = connection.sender.send_bulk(&Reply::Block(block));
+            blocks.iter_mut().for_each(|block| block.at.join(&request.at_least));
+            let _ = connection.sender.send_bulk(&Reply::with_blocks(blocks));
         }
         Err(error @ RowStoreError::SnapshotTooOld) => refuse_read(connection, request.id, &error.to_string()),
         Err(RowStoreError::Closed { .. }) => {

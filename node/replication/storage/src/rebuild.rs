@@ -116,7 +116,7 @@ pub fn read_rows(
         let mut request = BlockRequest { bytes_max: READ_BYTES, newest: true, ..BlockRequest::default() };
         loop {
             let block = store.read_block(&request)?;
-            for row in &block.rows {
+            for row in &block.rows.to_vec() {
                 if let Some(value) = row.versions.first().and_then(|newest| newest.value.as_ref()) {
                     visit(&row.key, value);
                 }

@@ -1,12 +1,13 @@
 //! The row store, to which decided transactions are applied off the commit path. The newest rows are in the
-//! [`memtable`], and all others in an embedded LSM tree (fjall).
+//! [`memtable`], and all others in embedded LSM trees (fjall).
 //!
 //! | keyspace | key | value |
 //! |---|---|---|
 //! | `latest` | row key | newest version |
+//! | `index-N` | row key | newest version, for one large index ([`trees`]) |
 //! | `history` | escaped row key, then descending height | superseded version, and the transaction that superseded it |
 //! | `txns` | writer slot, epoch, sequence number | record of a committed transaction |
-//! | `meta` | name | applied vector, target of a running flush, record retention, quarantine list, purge horizon, format version |
+//! | `meta` | name | applied vector, target of a running flush, record retention, quarantine list, purge horizon, list of index trees, format version |
 //!
 //! Invariants:
 //! - The stored applied vector is written after the data it covers. After a crash the accept log supplies the
@@ -22,19 +23,17 @@ use fjall::compaction::Leveled;
 use fjall::config::{BloomConstructionPolicy, FilterPolicy, FilterPolicyEntry, PartitioningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
-use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
 use node_core::txn::{SharedTxn, estimated_encoded_size};
-use node_core::wire::{
-    BlockRequest, ChangeFeedItem, DecodeError, RowBlock, RowVersion, RowVersions, Wire, WireReader,
-    WireWriter,
-};
+use node_core::wire::{ChangeFeedItem, DecodeError, RowVersion, RowVersions, Wire, WireReader, WireWriter};
+use node_locks::RwLock;
 
 use crate::bulk_payloads::BulkPayloadError;
 use crate::disk;
 use crate::format_versions::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 
 mod backup_files;
+mod blocks;
 mod compaction;
 mod compaction_filter;
 mod dead_ranges;
@@ -52,20 +51,23 @@ mod scan;
 mod sorted_lookup;
 #[cfg(test)]
 mod tests;
+mod tree_moves;
+mod trees;
 mod writer;
 
 pub(crate) use backup_files::RowStoreFiles;
+pub(crate) use compaction::TreeUsage;
 pub(crate) use digest::{RangeDigest, digest};
 pub use export::{ExportError, ExportFilter, export};
 pub(crate) use handle::RowStoreHandle;
 pub(crate) use quarantine::{Quarantine, QuarantinedWrite};
+pub(crate) use trees::TreeId;
 pub(crate) use writer::{FLUSH_BYTES, RowRepair, RowWriter, SstableWriteProgress};
 
 use compaction_filter::PurgeState;
 use memtable::{Memtable, MemtableLookup};
+use trees::IndexTrees;
 
-/// Maximum size of the block of rows that one read returns, regardless of the size requested.
-const BLOCK_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the transaction records kept for subscribers and peers that are behind.
 const RETAINED_BYTES: u64 = 256 << 20;
 const CACHE_BYTES: u64 = 8 << 20;
@@ -75,6 +77,8 @@ const SMALL_MEMTABLE_BYTES: u64 = 4 << 20;
 /// compaction merges. An import appends rows but also inserts scattered index entries. Small files keep those
 /// inserts from causing many of the appended rows to be rewritten.
 const ROW_TABLES: (u64, u8) = (16 << 20, 16);
+/// Many index trees may be changing, so each gets a smaller first level, which every such compaction rewrites.
+const INDEX_TABLES: (u64, u8) = (4 << 20, 16);
 const RECORD_TABLES: (u64, u8) = (8 << 20, 4);
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 
@@ -101,6 +105,10 @@ const META_FORMAT: &str = "format";
 const META_PURGED: &str = "purged";
 /// Metadata key for the estimated bytes of deleted rows that await compaction.
 const META_GARBAGE: &str = "garbage";
+/// Like [`META_GARBAGE`], for each index tree.
+const META_INDEX_GARBAGE: &str = "index-garbage";
+/// Metadata key for the indexes that have their own tree, each with the name of its keyspace.
+const META_INDEX_TREES: &str = "index-trees";
 /// Metadata key for the first and last key of a range that holds only deleted rows, while that range's files
 /// are being deleted.
 const META_DROPPING: &str = "dropping";
@@ -111,6 +119,8 @@ pub enum RowStoreError {
     Store { action: &'static str, path: PathBuf, source: Box<fjall::Error> },
     #[error("cannot decode a stored {what}")]
     Decode { what: &'static str, source: DecodeError },
+    #[error("the data files of the keyspace {0:?} are missing")]
+    MissingTree(String),
     /// An earlier write failed, and the row store is being reopened.
     #[error("the data files in {0:?} are closed after a failed write")]
     Closed(PathBuf),
@@ -145,7 +155,7 @@ impl RowStoreError {
     /// Returns whether the error indicates corrupted data on disk.
     pub(crate) fn is_corruption(&self) -> bool {
         match self {
-            RowStoreError::Decode { .. } => true,
+            RowStoreError::Decode { .. } | RowStoreError::MissingTree(_) => true,
             RowStoreError::BulkPayload(error) => !matches!(error, BulkPayloadError::Io { .. }),
             RowStoreError::Store { source, .. } => match &**source {
                 // An empty or truncated file fails a seek or a read before any checksum is compared.
@@ -171,7 +181,10 @@ impl RowStoreError {
 pub(crate) struct RowStore {
     path: PathBuf,
     db: Database,
+    /// The shared tree.
     latest: Keyspace,
+    /// Locked before the memtable.
+    index_trees: Arc<RwLock<IndexTrees>>,
     history: Keyspace,
     txns: Keyspace,
     meta: Keyspace,
@@ -214,6 +227,7 @@ impl RowStore {
         let store = RowStore {
             path: path.to_owned(),
             latest: keyspace("latest", MEMTABLE_BYTES, ROW_TABLES)?,
+            index_trees: Arc::default(),
             history: keyspace("history", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
             // Keep transaction records in small files, because old records are removed by deleting whole
             // files. See `RowWriter::delete_dropped_files`.
@@ -230,6 +244,7 @@ impl RowStore {
             store.memtable.reset(store.durable_version_vector()?, complete_from, retained_from);
             store.memtable.quarantine().reset(store.read_meta(META_QUARANTINE, "quarantine list")?);
         }
+        store.load_index_trees()?;
         store.load_purge_state(format)?;
         let writer = RowWriter::new(store.clone())?;
         Ok((store, writer))
@@ -269,7 +284,7 @@ impl RowStore {
             MemtableLookup::Miss if !storable::is_key_storable(key) => return Ok(None),
             MemtableLookup::Miss => {}
         }
-        let value = self.latest.get(key).map_err(self.store_error("read"))?;
+        let value = self.with_tree_of(key, |tree| tree.get(key)).map_err(self.store_error("read"))?;
         // Decode only the version at the start, not the value after it.
         value
             .map(|value| decode("row version", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]))
@@ -302,56 +317,6 @@ impl RowStore {
             ChangeFeedItem::Advance { .. } => None,
         };
         Ok(backlog.map(|(items, _)| items.into_iter().filter_map(record).collect()))
-    }
-    /// Reads a key range with every version that a snapshot at or after `request.from` may see. Once purging
-    /// is active, rows that are deleted in all those snapshots are omitted, and so are dead ranges.
-    pub(crate) fn read_block(&self, request: &BlockRequest) -> Result<RowBlock, RowStoreError> {
-        let (start, end) = (request.start.clone(), request.end.clone());
-        let limit = (request.bytes_max as usize).min(BLOCK_BYTES_MAX);
-        let (mut scan, dead) =
-            self.with_stable_dead_ranges(|| self.scan((&start, end.as_ref()), request.reverse, limit))?;
-        if !request.newest && !request.from.covers(&scan.complete_from) {
-            return Err(RowStoreError::SnapshotTooOld);
-        }
-        // Check whether purging is active only after starting the scan, so that the result accounts for any
-        // tombstone that was purged before the scan could see it.
-        let purged = self.purge_stage() == PurgeStage::Active;
-
-        let mut block =
-            RowBlock { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
-        let oldest = if request.newest { scan.at.clone() } else { request.from.clone() };
-        let (mut bytes, mut last) = (0, Key::new());
-        while let Some(found) = scan.next_row()? {
-            if bytes > 0 && bytes >= limit {
-                match request.reverse {
-                    // In a reverse scan, the last row visited is the first key that the block covers.
-                    true => block.start = last,
-                    false => block.end = Some(found.key),
-                }
-                scan.limit_key = None;
-                break;
-            }
-            last = found.key.clone();
-            if purged && is_purgeable(found.newest_version(), &oldest) || dead.contains(&found.key) {
-                // Count one byte per skipped row, so that a read of a long deleted range still ends in
-                // bounded time.
-                bytes += 1;
-                continue;
-            }
-            let row = match request.newest {
-                true => found.into_newest(),
-                false => scan.load_versions(found, &request.from)?,
-            };
-            bytes += row_bytes(&row);
-            block.rows.push(row);
-        }
-        if let Some(border) = scan.limit_key.take() {
-            *(if request.reverse { &mut block.start } else { block.end.get_or_insert_default() }) = border;
-        }
-        if request.reverse {
-            block.rows.reverse();
-        }
-        Ok(block)
     }
     /// Returns the record of a committed transaction, if it is still retained.
     pub(crate) fn txn_record(&self, txn: TxnId) -> Result<Option<SharedTxn>, RowStoreError> {
@@ -422,7 +387,7 @@ impl RowStore {
     pub(crate) fn sstable_files(&self) -> Vec<(PathBuf, u128)> {
         use fjall::AbstractTree;
         let mut tables = Vec::new();
-        for keyspace in [&self.latest, &self.history, &self.txns, &self.meta] {
+        for keyspace in self.keyspaces() {
             let version = keyspace.tree.current_version();
             tables.extend(version.iter_tables().map(|table| {
                 let path: &PathBuf = &table.path;
@@ -430,6 +395,11 @@ impl RowStore {
             }));
         }
         tables
+    }
+    /// Returns the keyspaces that are in use.
+    fn keyspaces(&self) -> Vec<Keyspace> {
+        let rows = self.row_trees().into_iter().map(|(_, keyspace)| keyspace);
+        rows.chain([&self.history, &self.txns, &self.meta].map(Keyspace::clone)).collect()
     }
     fn store_error(&self, action: &'static str) -> impl Fn(fjall::Error) -> RowStoreError {
         store_error(action, &self.path)
@@ -562,8 +532,11 @@ pub(crate) fn row_bytes(row: &RowVersions) -> usize {
     row.key.len() + row.versions.iter().map(version_bytes).sum::<usize>()
 }
 
+/// The approximate size of a row version without its value.
+const VERSION_BYTES: usize = 16;
+
 fn version_bytes(version: &RowVersion) -> usize {
-    16 + version.value.as_ref().map_or(0, Bytes::len)
+    VERSION_BYTES + version.value.as_ref().map_or(0, Bytes::len)
 }
 
 /// Overwrites or deletes rows of a stopped storage node, bypassing the protocol. For tests of corruption

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bytes::BytesMut;
 use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
 use node_core::ids::ConnectionId;
 use node_core::locks::server::LockPeer;
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
-use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request, SNAPSHOT_TOO_OLD};
+use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request, SNAPSHOT_TOO_OLD, Wire, WireWriter};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -239,10 +240,12 @@ fn dispatch_request(
             let now = shared.to_millis(Instant::now());
             let HeartbeatOutcome { should_broadcast: notification, lease } =
                 shared.instances.lock().registry.on_heartbeat(run, connection.id, report, now);
-            let _ = connection.sender.send(&Reply::Beat { beat, lease });
-            if *shared.purge_stage.lock() == PurgeStage::Active {
-                let _ = connection.sender.send(&Reply::Purging);
+            let purging = (*shared.purge_stage.lock() == PurgeStage::Active).then_some(Reply::Purging);
+            let mut frame = BytesMut::new();
+            for reply in [Reply::Beat { beat, lease }].iter().chain(&purging) {
+                reply.put(&mut WireWriter::with_version(&mut frame, connection.version));
             }
+            let _ = connection.sender.send_encoded(connection.version, &frame);
             if notification {
                 shared.topology_changed.notify_one();
             }

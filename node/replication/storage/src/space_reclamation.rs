@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use node_core::ids::{Key, VersionVector};
 
 use crate::bulk_payloads::BulkPayloadStore;
-use crate::rows::{RowStoreError, RowWriter};
+use crate::rows::{RowStoreError, RowWriter, TreeId, TreeUsage};
 
 /// Interval between disk space reclamation steps. The two shorter ones below apply while disk space is low or
 /// a compaction runs, and while files are searched for garbage.
@@ -32,8 +32,8 @@ const RECORD_AGE: Duration = Duration::from_secs(60);
 const RECORD_BYTES_MIN: u64 = 4 << 20;
 /// Used instead of [`FLUSH_AGE`], [`PURGE_AGE`] and [`RECORD_AGE`] while disk space is low.
 const LOW_SPACE_AGE: Duration = Duration::from_secs(2);
-/// A full compaction starts once the garbage reaches both this size and the total size divided by
-/// [`GARBAGE_DIVISOR`].
+/// A full compaction of a tree starts once its garbage reaches both this size and its size divided by
+/// [`GARBAGE_DIVISOR`]. An index tree has no minimum, so that it can shrink until it is released.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
 const GARBAGE_DIVISOR: u64 = 4;
 /// Size limit for a full compaction, which blocks the row store's own flushes and compactions. The higher
@@ -106,7 +106,8 @@ pub(crate) struct Reclaimer {
     cooldown_until: Option<Instant>,
     /// Key ranges of the files that the current garbage search has not checked yet.
     unsearched: Vec<RangeInclusive<Key>>,
-    /// The estimated bytes of garbage when the last search for files that hold only garbage started.
+    /// The tree of the last search for files that hold only garbage, and its estimated garbage at the start.
+    searched_tree: TreeId,
     searched_garbage: u64,
 }
 
@@ -142,6 +143,7 @@ impl Reclaimer {
             if let Some(delivered) = &delivered {
                 writer.drop_delivered_records(delivered, RECORD_BYTES_MIN)?;
             }
+            writer.release_trees()?;
             writer.drop_dead_files()?;
             self.compact_if_worthwhile(writer, inputs)?;
             writer.delete_unused_files()?;
@@ -185,25 +187,36 @@ impl Reclaimer {
             self.cooldown_until = Some(now + (COOLDOWN_FACTOR * took).min(COOLDOWN_MAX));
         }
         let idle = self.applied.is_unchanged_for(writer.applied(), now, FLUSH_AGE);
-        let (files, garbage) = writer.file_and_garbage_bytes();
+        let size_limit = if idle { IDLE_COMPACTED_BYTES_MAX } else { COMPACTED_BYTES_MAX };
+        let is_possible =
+            |usage: &TreeUsage| usage.files <= size_limit && free_bytes >= usage.files + reserve_bytes;
+        let is_worthwhile = |usage: &TreeUsage| {
+            let minimum = if usage.tree.is_some() { 1 } else { GARBAGE_BYTES_MIN };
+            usage.garbage >= minimum.max(usage.files / GARBAGE_DIVISOR)
+        };
+        let trees = writer.tree_usage().into_iter();
+        let usage =
+            trees.max_by_key(|it| (is_worthwhile(it) && is_possible(it), it.garbage)).unwrap_or_default();
+        let (TreeUsage { tree, files, garbage }, worthwhile) = (usage, is_worthwhile(&usage));
+        if std::mem::replace(&mut self.searched_tree, tree) != tree {
+            (self.unsearched, self.searched_garbage) = (Vec::new(), 0);
+        }
         self.searched_garbage = self.searched_garbage.min(garbage);
-        let small = files <= if idle { IDLE_COMPACTED_BYTES_MAX } else { COMPACTED_BYTES_MAX };
-        let worthwhile = garbage >= GARBAGE_BYTES_MIN.max(files / GARBAGE_DIVISOR);
-        let mut possible = small && free_bytes >= files + reserve_bytes;
+        let mut possible = is_possible(&usage);
         if possible {
             self.unsearched.clear();
         } else if self.drop_garbage_files(writer, files, garbage)? {
             // A full compaction may still fit on the disk, because the live rows can be much smaller than the
             // files that hold them.
             possible = worthwhile
-                && writer.file_and_garbage_bytes().0 <= COMPACTED_BYTES_MAX
-                && writer.live_rows_fit(free_bytes / 2)?;
+                && writer.tree_usage().iter().any(|it| it.tree == tree && it.files <= COMPACTED_BYTES_MAX)
+                && writer.live_rows_fit(tree, free_bytes / 2)?;
         }
         if !inputs.is_space_low() && self.cooldown_until.is_some_and(|until| now < until) {
             return Ok(());
         }
         if possible && worthwhile {
-            writer.compact_rows()?;
+            writer.compact_rows(tree)?;
         } else if !writer.compact_obsolete_data(free_bytes)? {
             return Ok(());
         }
@@ -224,13 +237,13 @@ impl Reclaimer {
             if garbage < self.searched_garbage + enough {
                 return Ok(false);
             }
-            (self.unsearched, self.searched_garbage) = (writer.file_ranges(), garbage);
+            (self.unsearched, self.searched_garbage) = (writer.file_ranges(self.searched_tree), garbage);
         }
         let began = Instant::now();
         while began.elapsed() < SEARCH_TIME
             && let Some(range) = self.unsearched.pop()
         {
-            writer.drop_range_if_all_garbage(&range)?;
+            writer.drop_range_if_all_garbage(self.searched_tree, &range)?;
         }
         Ok(self.unsearched.is_empty())
     }

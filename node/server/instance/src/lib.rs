@@ -14,4 +14,4 @@ pub mod stats;
 pub mod variable_list;
 pub mod volume;
 
-pub use node_engine::WriteConflict;
+pub use node_sql::ConflictDescription;

@@ -21,8 +21,9 @@ use std::time::{Duration, Instant};
 use node_api::SettingsGeneration;
 use node_core::ids::{Epoch, Incarnation, VersionVector};
 use node_core::quorum::{ClusterMode, Quorum};
-use node_engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
+use node_engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig};
 use node_locks::memory_budget;
+use node_sql::ConflictDescription;
 use node_sql_types::error::SqlResult;
 use node_storage::certificates::Certificates;
 use node_storage::memory;
@@ -187,16 +188,9 @@ impl InstanceHandle {
             .end_simulation()
             .map_err(|error| error.message)
     }
-    /// Returns the recent write conflicts whose sequence number is above `after`, each with its table and
-    /// row.
-    pub fn conflicts(&self, after: u64) -> Vec<(WriteConflict, String, String)> {
-        let named = |conflict: WriteConflict| {
-            let value = conflict.winner.as_ref().and_then(|(_, value)| value.as_ref());
-            let name = self.server.get().and_then(|server| server.describe_key(&conflict.key, value));
-            let (table, row) = name.unwrap_or_else(|| ("a table".to_owned(), "a row".to_owned()));
-            (conflict, table, row)
-        };
-        self.engine.conflicts(after).into_iter().map(named).collect()
+    /// Returns the recent write conflicts whose sequence number is above `after`.
+    pub fn conflicts(&self, after: u64) -> Vec<ConflictDescription> {
+        self.server.get().map(|server| server.conflicts(after)).unwrap_or_default()
     }
 }
 

@@ -10,13 +10,13 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use node_coordination::cluster_locks::ClusterLockAgent;
-use node_core::ids::{Incarnation, Key};
+use node_core::ids::Incarnation;
 use node_core::quorum::ClusterMode;
 use node_engine::{Engine, EngineStore, LockServerClient, STORAGE_OUTDATED_WARNING};
 use node_locks::Mutex;
 use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
+use node_sql::ConflictDescription;
 use node_sql::EventScheduler;
 use node_sql::forward::WriteForwardingEndpoint;
 use node_sql::session::BinaryLogAgent;
@@ -372,12 +372,11 @@ impl MysqlServer {
         *self.backend.forwarding_secret.lock() = Some(endpoint.secret.clone());
         self.backend.sessions.publish_forwarding_address(&endpoint)
     }
-    /// Returns the names of the table and row that a key belongs to.
-    pub(crate) fn describe_key(&self, key: &Key, value: Option<&Bytes>) -> Option<(String, String)> {
-        let name = self.backend.sessions.describe_key(key, value);
-        name.inspect_err(|error| tracing::debug!(%error, "cannot resolve a key to its table and row"))
-            .ok()
-            .flatten()
+    pub(crate) fn conflicts(&self, after: u64) -> Vec<ConflictDescription> {
+        let conflicts = self.backend.sessions.conflicts(after);
+        conflicts
+            .inspect_err(|error| tracing::debug!(%error, "cannot describe the write conflicts"))
+            .unwrap_or_default()
     }
     /// Closes the forwarding connections to the previous writer.
     pub(crate) fn on_writer_changed(&self) {

@@ -76,7 +76,7 @@ struct SessionChannels;
 impl ReplyHandleTypes for SessionChannels {
     type Commit = SyncSender<Result<TxnId, CommitError>>;
     type ReadIndex = SyncSender<Result<VersionVector, String>>;
-    type BlockRead = SyncSender<Result<RowBlock, String>>;
+    type BlockRead = SyncSender<Result<Vec<RowBlock>, String>>;
     type StepDown = SyncSender<()>;
 }
 
@@ -216,19 +216,13 @@ impl Drop for BackgroundDropBuffer {
 }
 
 impl Volume for VolumeHandle {
-    fn read_block(&self, request: BlockRequest) -> Result<RowBlock, StoreError> {
-        Ok(self.read_blocks(vec![request])?.remove(0))
-    }
-    fn read_blocks(&self, requests: Vec<BlockRequest>) -> Result<Vec<RowBlock>, StoreError> {
-        self.shared.counters.blocks.fetch_add(requests.len() as u64, Ordering::Relaxed);
-        let send = |request| self.send_request(|requester| SessionRequest::BlockRead(request, requester));
-        let pending: Vec<_> = requests.into_iter().map(send).collect();
+    fn read_blocks(&self, request: BlockRequest) -> Result<Vec<RowBlock>, StoreError> {
+        self.shared.counters.blocks.fetch_add(1, Ordering::Relaxed);
         // No timeout here: the volume thread enforces the read timeout, and extends it while the rows are
         // being applied.
-        let responses = pending
-            .into_iter()
-            .map(|it| it.recv().unwrap_or_else(|_| Err("no storage node answered the read".to_owned())));
-        responses.collect::<Result<_, _>>().map_err(|reason| StoreError::Unavailable { reason })
+        let response = self.send_request(|requester| SessionRequest::BlockRead(request, requester)).recv();
+        let response = response.unwrap_or_else(|_| Err("no storage node answered the read".to_owned()));
+        response.map_err(|reason| StoreError::Unavailable { reason })
     }
     fn commit(&self, mut proposal: Proposal) -> Result<TxnId, CommitError> {
         let begun = Instant::now();

@@ -87,7 +87,9 @@ impl SimInstance {
                     self.send_hello(from, token, context);
                 }
                 self.direct.connected.insert(sender, from);
-                DirectLinkEvent::Up(sender, writer_slot)
+                let version =
+                    context.version(from.process).min(context.version(self.incarnation_id().process));
+                DirectLinkEvent::Up(sender, writer_slot, version)
             }
             message if generation == self.incarnation && self.direct.connected.contains_key(&sender) => {
                 DirectLinkEvent::Message(sender, message)

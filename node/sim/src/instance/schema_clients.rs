@@ -121,7 +121,11 @@ impl SchemaClient {
             options: TxnOptions { freshness, lock_wait: LOCK_WAIT_TIMEOUT, ..TxnOptions::default() },
             wait: LockWait::UpTo(LOCK_WAIT_TIMEOUT),
             definition_wait: LockWait::UpTo(LOCK_WAIT_TIMEOUT),
-            limits: BatchLimits { batch_keys: pick(3, 100), dead_range_keys_min: pick(2, 100) },
+            limits: BatchLimits {
+                batch_keys: pick(3, 100),
+                index_load_bytes: 400,
+                dead_range_keys_min: pick(2, 100),
+            },
             claim: None,
         }
     }

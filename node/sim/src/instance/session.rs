@@ -115,8 +115,13 @@ impl SimInstance {
             return None;
         }
         let (workload, random) = (&context.oracle.workload, &mut context.random);
+        // A server accepts no clients before its first subscription, which aborts open transactions.
+        if workload.row_owners.is_some() && !self.store(None).is_writable() {
+            return None;
+        }
         let script = given.unwrap_or_else(|| {
             let script = workload.random_script(self.store(None).is_writable(), random);
+            let script = workload.restrict_to_own_rows(script, self.index as u64);
             if self.validates_ranges { workload.add_range_reads(script, random) } else { script }
         });
         self.begin_transaction(number, &script, context);
@@ -151,6 +156,13 @@ impl SimInstance {
         context.log(|| {
             format!("instance {}, session {number}: T{} ends with {result:?}", self.index, txn.record)
         });
+        if let Err(error @ StoreError::Conflict { .. }) = result {
+            assert!(
+                context.oracle.workload.row_owners.is_none(),
+                "T{} shares no row, but has failed: {error}",
+                txn.record
+            );
+        }
         let counts = &mut context.oracle.counts;
         let (count, outcome) = match result {
             Ok(()) => (&mut counts.committed, ClientOutcome::Committed),

@@ -9,6 +9,7 @@ use node_core::locks::LockMode;
 use node_engine::{EngineStore, EngineTxn};
 use node_locks::runtime;
 use node_sql_types::isolation::IsolationLevel;
+use node_store_api::keys::key_after;
 use node_store_api::row_store::{
     GapLockKind, Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowStore, StoreError, StoreTxn,
     TxnOptions,
@@ -220,7 +221,9 @@ impl ScriptRunner<'_> {
             return Ok(());
         }
         self.txn.delete(padding_row_key(row))?;
-        self.txn.seal(&padding_row_key(row))?;
+        let children =
+            KeyRange { start: child_key(row, 0), end: Some(key_after(&child_key(row, CHILDREN - 1))) };
+        self.txn.seal(&padding_row_key(row), Some(children))?;
         log_change(&mut self.txn, RowEvent::DeleteParent(row))?;
         for key in (0..CHILDREN).map(|number| child_key(row, number)) {
             if self.txn.get(&key, ReadMode::Latest)?.is_some() {

@@ -23,7 +23,7 @@ pub(super) struct SimReplyHandles;
 impl ReplyHandleTypes for SimReplyHandles {
     type Commit = Arc<Oneshot<Result<TxnId, CommitError>>>;
     type ReadIndex = Arc<Oneshot<Result<VersionVector, String>>>;
-    type BlockRead = Arc<Oneshot<Result<RowBlock, String>>>;
+    type BlockRead = Arc<Oneshot<Result<Vec<RowBlock>, String>>>;
     /// Whether the instance steps down permanently.
     type StepDown = bool;
 }
@@ -41,8 +41,9 @@ fn call<T>(build: impl FnOnce(Arc<Oneshot<T>>) -> SessionRequest<SimReplyHandles
 }
 
 impl Volume for SimVolume {
-    fn read_block(&self, mut request: BlockRequest) -> Result<RowBlock, StoreError> {
+    fn read_blocks(&self, mut request: BlockRequest) -> Result<Vec<RowBlock>, StoreError> {
         request.bytes_max /= BLOCK_SIZE_DIVISOR;
+        request.more.iter_mut().for_each(|range| range.bytes_max /= BLOCK_SIZE_DIVISOR);
         with_host(|_, context| context.oracle.counts.fetches += 1);
         call(|response| SessionRequest::BlockRead(request, response))
             .map_err(|reason| StoreError::Unavailable { reason })

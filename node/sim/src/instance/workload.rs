@@ -76,6 +76,8 @@ pub(crate) struct Workload {
     pub(crate) range_reads: bool,
     /// Whether most transactions are autocommit statements that compete for a few rows.
     pub(crate) hot_rows: bool,
+    /// If set, the rows are divided among this many instances by the remainder of their numbers.
+    pub(crate) row_owners: Option<u64>,
     /// Whether further clients increment counters under locks (`super::counters`).
     pub(crate) counters: bool,
     /// Whether some transactions change the table of [`super::unique_rows`].
@@ -123,6 +125,7 @@ impl Workload {
             schema_changes: false,
             range_reads: false,
             hot_rows: false,
+            row_owners: None,
             counters: false,
             unique_rows: false,
             binary_log: false,
@@ -137,6 +140,32 @@ impl Workload {
         self.bulk_bytes = None;
         (self.lists, self.padding_rows) = (self.lists.min(2), self.padding_rows.min(2));
         (self.sessions, self.pause, self.isolated) = (self.sessions + 4, 8_000, self.isolated.min(10));
+    }
+    pub(crate) fn divide_rows_among(&mut self, instances: u64) {
+        self.row_owners = Some(instances);
+        (self.lists, self.padding_rows) = (3 * instances, self.padding_rows.next_multiple_of(instances));
+        // Snapshot isolation lets the sessions of one instance conflict with each other.
+        self.isolated = 0;
+    }
+    /// If the rows are divided among the instances, makes a script lock and write only those of `instance`.
+    pub(super) fn restrict_to_own_rows(&self, mut script: TxnScript, instance: u64) -> TxnScript {
+        let Some(owners) = self.row_owners else { return script };
+        for mut op in &mut script.ops {
+            while let WorkloadOp::Undone(inner) = op {
+                op = inner;
+            }
+            // At REPEATABLE READ, the lock on an absent row would cover the gap, which has other instances' rows.
+            script.committed |= !matches!(op, WorkloadOp::Append(_) | WorkloadOp::WritePadding(..));
+            if let WorkloadOp::Lock(row, _)
+            | WorkloadOp::Append(row)
+            | WorkloadOp::WritePadding(row, _)
+            | WorkloadOp::InsertChild(row, _)
+            | WorkloadOp::DeletePadding(row) = op
+            {
+                *row = *row - *row % owners + instance;
+            }
+        }
+        script
     }
     pub(crate) fn keys(&self) -> Vec<Key> {
         let children =

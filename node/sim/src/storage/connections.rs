@@ -183,16 +183,18 @@ impl SimStorageNode {
         if !request.newest && !request.from.covers(self.rows.complete_from()) {
             return self.reject_read(from, request.id, SNAPSHOT_TOO_OLD, context);
         }
-        let block = self.rows.read_block(request);
+        // A real node omits the last ranges when its response is full.
+        let parts = request.parts().take(1 + request.id as usize % 8);
+        let blocks: Vec<_> = parts.map(|part| self.rows.read_block(&part)).collect();
         let requester = decode_connection_id(from).0;
-        if block.purged && context.version(requester) < MIN_WIRE_VERSION {
+        if blocks[0].purged && context.version(requester) < MIN_WIRE_VERSION {
             // The requesting instance runs an old release, because it was down while the others were
             // upgraded. Simulate that its administrator upgrades it after this error.
             context.versions.remove(&requester);
             return self.reject_read(from, request.id, "the release is too old for purged rows", context);
         }
-        context.oracle.check_block(&block, self.index);
-        self.send_reply(from, Reply::Block(block), context);
+        blocks.iter().for_each(|block| context.oracle.check_block(block, self.index));
+        self.send_reply(from, Reply::with_blocks(blocks), context);
     }
 
     // ---- notifications to instances ----

@@ -11,7 +11,7 @@ use crate::Random;
 use crate::net::{MS, Micros};
 use crate::traffic::TrafficCounts;
 
-/// Number of rows that an [`UpdateClient`] can choose from.
+/// Number of rows that an [`UpdateClient`] can choose from, unless there are more instances.
 const ROWS: u64 = 8;
 /// Number of sessions on each instance.
 const SESSIONS: usize = 4;
@@ -38,7 +38,8 @@ impl Simulation {
         let oracle = &mut simulation.context.oracle;
         oracle.clients_stopped = true;
         let workload = &mut oracle.workload;
-        (workload.lists, workload.cache_bytes, workload.bulk_bytes) = (ROWS, 1 << 20, None);
+        let rows = ROWS.max(instances as u64);
+        (workload.lists, workload.cache_bytes, workload.bulk_bytes) = (rows, 1 << 20, None);
         workload.sessions = sessions;
         oracle.keys = workload.keys();
         simulation.context.net.frames = Some(BTreeMap::new());
@@ -50,7 +51,7 @@ impl Simulation {
         }
         (0..instances).for_each(|instance| simulation.kill_instance(instance, 0));
         simulation.run_for(2_000);
-        for (instance, row) in (0..instances).flat_map(|instance| (0..ROWS).map(move |row| (instance, row))) {
+        for (instance, row) in (0..instances).flat_map(|instance| (0..rows).map(move |row| (instance, row))) {
             simulation.run_updates(&[UpdateClient { instance, row }], 1);
         }
         simulation.run_for(1_000);

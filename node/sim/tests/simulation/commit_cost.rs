@@ -2,7 +2,8 @@
 //! instances and six storage nodes.
 
 use node_core::injected_bugs::{self, InjectedBug};
-use node_sim::{ProcessId, Simulation, UpdateClient};
+use node_core::quorum::ClusterMode;
+use node_sim::{ProcessId, SimConfig, Simulation, UpdateClient};
 
 const NODES: usize = 6;
 const INSTANCES: usize = 3;
@@ -85,6 +86,25 @@ fn concurrent_writers_take_no_more_frames_per_update() {
 fn eight_clients_on_three_writers_share_rounds() {
     let cost = measure(cluster(9), |world| world.run_updates(&eight_clients(&[0, 1, 2]), 4 * UPDATES));
     assert!(cost.flushes <= 1.5 && cost.frames <= 5.0, "{cost:?}");
+}
+
+/// Returns the frames for one update on each writer, and the frames per second of the idle cluster.
+fn frames_with_writers(writers: usize) -> (f64, f64) {
+    let mut world =
+        Simulation::for_sessions(16, SimConfig::fault_free(NODES, writers, ClusterMode::MultiMaster), 4);
+    let before = world.traffic().frames;
+    world.run_for(1_000);
+    let idle = (world.traffic().frames - before) as f64;
+    let clients: Vec<_> =
+        (0..writers).map(|instance| UpdateClient { instance, row: instance as u64 }).collect();
+    (measure(world, |world| world.run_updates(&clients, 4 * UPDATES)).frames * clients.len() as f64, idle)
+}
+
+#[test]
+fn frames_grow_linearly_with_the_writers() {
+    let ((round, idle), (larger_round, larger_idle)) = (frames_with_writers(8), frames_with_writers(16));
+    println!("per round: {round:.0} and {larger_round:.0}; idle: {idle} and {larger_idle}");
+    assert!(larger_round < 2.3 * round && larger_idle < 2.3 * idle);
 }
 
 /// Each direction of the direct link between a writer and a reader fails silently in turn.

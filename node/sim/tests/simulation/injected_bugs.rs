@@ -71,7 +71,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 27] = [
+const INJECTED_BUGS: [SimBug; 30] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -95,6 +95,9 @@ const INJECTED_BUGS: [SimBug; 27] = [
     SimBug::Core(InjectedBug::DirectCommitIgnoresDependencies),
     SimBug::Core(InjectedBug::ReceivedReportedAsApplied),
     SimBug::Core(InjectedBug::RelayDropsLeaseHolders),
+    SimBug::Core(InjectedBug::RelayCommitsOnMinority),
+    SimBug::Core(InjectedBug::RelayReportsUnappliedCommit),
+    SimBug::Core(InjectedBug::SummaryIgnored),
     SimBug::Core(InjectedBug::LogIgnoresDependencies),
     SimBug::Core(InjectedBug::LogSkipsSlowCommit),
     SimBug::Core(InjectedBug::LogHeadNotCompared),

@@ -3,6 +3,7 @@
 mod archive;
 mod checkpoints;
 mod commit_cost;
+mod disjoint_keys;
 mod hot_rows;
 mod injected_bugs;
 mod lock_service;

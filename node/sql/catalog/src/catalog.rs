@@ -8,7 +8,7 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::schema::ForeignKey;
 use node_sql_types::schema::programs::Routine;
 use node_sql_types::types::Value;
-use node_store_api::row_store::{Key, OpenTransaction};
+use node_store_api::row_store::{Key, OpenTransaction, WriteConflict};
 use node_tables::definition::{DatabaseDef, TableDef};
 
 use crate::accounts::{Accounts, EffectivePrivileges};
@@ -49,7 +49,9 @@ pub trait Catalog {
     fn definers(&self) -> SqlResult<std::collections::HashMap<AccountName, &'static str>>;
     /// Returns the transactions on this instance that hold locks.
     fn open_transactions(&self) -> Vec<OpenTransaction>;
-    /// Returns the committed row with the given key.
+    /// Returns this instance's recent write conflicts with a number above `after`.
+    fn write_conflicts(&self, after: u64) -> Vec<WriteConflict>;
+    /// Returns the committed row that has the given key or index entry.
     fn committed_row(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>>;
     fn accounts(&self) -> SqlResult<Arc<Accounts>>;
     /// Returns the privileges of an account with the given roles active.

@@ -212,7 +212,7 @@ pub struct Warning {
 
 impl Warning {
     pub fn from_error(level: WarningLevel, error: &SqlError) -> Self {
-        let SqlError { code, sqlstate, message, condition_items: given, effect: _ } = error.clone();
+        let SqlError { code, sqlstate, message, condition_items: given, .. } = error.clone();
         Self { level, code, sqlstate, message, condition_items: given }
     }
 }

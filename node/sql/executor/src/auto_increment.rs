@@ -15,8 +15,8 @@ use node_tables::encoding::decode_row;
 
 /// The pseudo index id under which a table's used AUTO_INCREMENT values are recorded.
 const AUTO_INCREMENT_INDEX: u32 = 0;
-/// The number of keys over which a table's used AUTO_INCREMENT values are recorded. The value modulo this
-/// number selects the key, so that writers in multi-master mode do not conflict.
+/// The number of keys over which a table's used AUTO_INCREMENT values are recorded. In multi-master mode, each writer
+/// has its own. A single writer spreads its transactions over all of them.
 const KEY_COUNT: u64 = 16;
 /// The number of keys that record used values: the counter keys, followed by the reservation key.
 const RECORDS_MAX: usize = KEY_COUNT as usize + 1;
@@ -42,9 +42,28 @@ pub(crate) fn reservation_conflict_key(table: u32, offset: u64) -> Key {
     auto_increment_key(table, KEY_COUNT + offset)
 }
 
+fn counter_value(number: u64) -> Bytes {
+    Bytes::copy_from_slice(&number.to_be_bytes())
+}
+
+/// Returns the counter key that no other writer changes.
+fn own_counter_key(store: &dyn RowStore, table: u32) -> Key {
+    counter_key(table, store.auto_increment_step().1 - 1)
+}
+
 /// Records that all AUTO_INCREMENT values of a table up to `number` have been used.
-pub(crate) fn record_used_value(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Result<(), StoreError> {
-    let value = Bytes::copy_from_slice(&number.to_be_bytes());
+pub(crate) fn record_used_value(
+    store: &dyn RowStore,
+    txn: &mut dyn StoreTxn,
+    table: u32,
+    number: u64,
+) -> Result<(), StoreError> {
+    let value = counter_value(number);
+    if txn.has_other_writers() {
+        let key = own_counter_key(store, table);
+        let recorded = txn.get(&key, ReadMode::Update)?;
+        return txn.put(key, recorded.unwrap_or_default().max(value));
+    }
     // The value may be recorded under any of the table's counter keys, so try the next key instead of waiting
     // for a locked one.
     for other in 0..KEY_COUNT {
@@ -90,7 +109,15 @@ pub(crate) fn record_removed_value(
     let mut committed = store.begin(options);
     committed.begin_statement()?;
     *high_water = largest_used_value(table, column, &mut *committed, ReadMode::Latest)?;
-    if number < *high_water { Ok(()) } else { record_used_value(txn, table.id, number) }
+    if number < *high_water {
+        return Ok(());
+    }
+    if !txn.has_other_writers() {
+        return record_used_value(store, txn, table.id, number);
+    }
+    // All transactions of this writer share one key, so none of them may lock it while it is open.
+    store.advance_auto_increment(table.id, number);
+    txn.raise_at_commit(own_counter_key(store, table.id), counter_value(number))
 }
 
 /// Returns the largest AUTO_INCREMENT value that a table has ever used, or its start value minus one.

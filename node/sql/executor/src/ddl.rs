@@ -266,7 +266,7 @@ impl<'a> DdlExecutor<'a> {
             // commit. Sealing the row makes this DROP DATABASE conflict with such a transaction on another
             // instance, so only one of them commits.
             txn.delete(key.clone())?;
-            txn.seal(&key)?;
+            txn.seal(&key, None)?;
             let tables = scan_all(txn, &tables_range(name), ReadMode::Update)?;
             if executor.foreign_key_checks {
                 reject_external_references(txn, name)?;
@@ -275,7 +275,7 @@ impl<'a> DdlExecutor<'a> {
                 let table: TableDef = decode(row)?;
                 drop_table(txn, &table)?;
                 if table.is_logged {
-                    txn.seal(key)?;
+                    txn.seal(key, None)?;
                 }
             }
             for (key, row) in scan_all(txn, &events_range(name), ReadMode::Update)? {

@@ -139,6 +139,15 @@ fn lock_reference(
     }
 }
 
+/// Returns the keys among which the children of a parent with these values are found.
+fn children_range(parent: &TableDef, child: &ReferencingForeignKey, values: &[Value]) -> KeyRange {
+    let columns = column_ordinals(&child.table, &child.key().columns);
+    match find_supporting_index(&child.table, &columns) {
+        Some(index) => ChildSearch::new(child, (index, &columns), parent, values).range,
+        None => index_range(child.table.id, ROW_INDEX),
+    }
+}
+
 /// The search for the children of one parent row.
 struct ChildSearch<'t> {
     table: &'t TableDef,
@@ -311,14 +320,20 @@ impl DmlExecutor<'_> {
                 with_txn(&self.engine.slot, |txn| {
                     txn.note_parent_update();
                     // A later deletion seals the row's new key, which a concurrent child has not checked.
-                    if moves { txn.seal(row_key) } else { Ok(()) }
+                    if moves {
+                        txn.seal(row_key, Some(children_range(table, child, &before)))
+                    } else {
+                        Ok(())
+                    }
                 })?;
                 continue;
             }
             if before.iter().any(Value::is_null) {
                 continue;
             }
-            with_txn(&self.engine.slot, |txn| txn.seal(row_key))?;
+            with_txn(&self.engine.slot, |txn| {
+                txn.seal(row_key, Some(children_range(table, child, &before)))
+            })?;
             // Without checks, the seal only keeps a concurrent child from following this change in the binary log.
             if !self.foreign_key_checks {
                 continue;
@@ -354,11 +369,14 @@ impl DmlExecutor<'_> {
             return Err(row_referenced_error(child));
         };
         self.check_definition_at_commit(table, !table.has_current_sort_order(index))?;
+        let mut children = ChildSearch::new(child, (index, &columns), parent, before);
         if table.is_logged {
             let key = reference_key(&index_key_prefix(table, index, before));
-            with_txn(&self.engine.slot, |txn| txn.delete(key.clone()).and_then(|()| txn.seal(&key)))?;
+            with_txn(&self.engine.slot, |txn| {
+                txn.delete(key.clone())?;
+                txn.seal(&key, Some(children.range.clone()))
+            })?;
         }
-        let mut children = ChildSearch::new(child, (index, &columns), parent, before);
         while let Some(row_key) = children.lock_next(&self.engine.slot)? {
             // InnoDB refuses to update a table twice in one cascade.
             if !is_cascading(action) || ancestors.contains(&Some(table.id)) {

@@ -3,6 +3,7 @@
 
 mod accounts;
 mod columns;
+pub(crate) mod conflicts;
 mod constraints;
 mod events;
 pub(crate) mod faults;
@@ -298,6 +299,7 @@ fn server_table_rows(
             .into_iter()
             .map(|r| vec![text(r.server_id), text(r.session_id), Value::Double(r.replica_lag_ms)])
             .collect(),
+        "BOREALIS_CONFLICTS" => conflicts::rows(catalog, ctx)?,
         "BOREALIS_USER_ERRORS" => faults::user_errors(ctx),
         "INNODB_CMP" | "INNODB_CMP_RESET" | "INNODB_CMPMEM" | "INNODB_CMPMEM_RESET" => {
             innodb::compression_rows(table)

@@ -41,4 +41,5 @@ mod virtual_table;
 pub use node_sql_parser::lexer::decode_statement;
 
 pub use events::EventScheduler;
+pub use information_schema::conflicts::ConflictDescription;
 pub use node_sql_functions as functions;

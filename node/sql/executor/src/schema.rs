@@ -25,9 +25,10 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::programs::Routine;
 use node_sql_types::types::Value;
-use node_store_api::keys::{ROW_INDEX, index_range};
+use node_store_api::keys::{ROW_INDEX, index_range, is_row_key};
 use node_store_api::row_store::{
     Isolation, Key, KeyRange, OpenTransaction, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions,
+    WriteConflict,
 };
 use node_tables::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
@@ -426,8 +427,16 @@ impl Catalog for SchemaView {
         if self.cluster_row_locks { store.open_transactions_in_cluster() } else { store.open_transactions() }
     }
 
+    fn write_conflicts(&self, after: u64) -> Vec<WriteConflict> {
+        self.cache.store.conflicts(after)
+    }
+
     fn committed_row(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>> {
-        self.read_catalog_row(key)?.map(|row| decode_row(table, &row)).transpose()
+        let row = match self.read_catalog_row(key)? {
+            Some(row_key) if !is_row_key(key) => self.read_catalog_row(&row_key)?,
+            row => row,
+        };
+        row.map(|row| decode_row(table, &row)).transpose()
     }
 
     fn accounts(&self) -> SqlResult<Arc<Accounts>> {

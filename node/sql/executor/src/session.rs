@@ -28,7 +28,6 @@ mod handler_statement;
 mod histograms;
 mod instrumentation;
 mod isolation;
-mod key_descriptions;
 mod kill;
 mod locks;
 mod manager;

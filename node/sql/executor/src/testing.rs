@@ -80,7 +80,7 @@ impl MemoryStore {
     }
     /// Makes the next `count` writing commits fail with a conflict.
     pub(crate) fn inject_conflicts(&self, count: usize) {
-        let lost = StoreError::Conflict { detail: "a lost vote".to_owned() };
+        let lost = StoreError::conflict("a lost vote");
         self.0.failures.lock().extend(std::iter::repeat_n((lost, false), count));
     }
     /// Makes the next commit fail with `error`. With `done`, its writes are applied first.
@@ -304,7 +304,7 @@ impl MemoryTxn {
         self.wait_for_lock(wait, &mut |locks| locks.acquire(self.owner, key, mode))?;
         let newest = self.version(key, u64::MAX);
         if self.options.snapshot_isolation && self.snapshot.is_some_and(|snapshot| newest > snapshot) {
-            return Err(StoreError::Conflict { detail: "a newer version".to_owned() });
+            return Err(StoreError::conflict("a newer version"));
         }
         Ok(())
     }
@@ -367,7 +367,7 @@ impl MemoryTxn {
         }
         for (key, version) in &self.checks {
             if !self.own.contains_key(key) && self.version(key, u64::MAX) != *version {
-                return Err(StoreError::Conflict { detail: "a check failed".to_owned() });
+                return Err(StoreError::conflict("a check failed"));
             }
         }
         let time = store.now.load(Ordering::SeqCst) + 1;

@@ -18,6 +18,8 @@ pub struct SqlError {
     pub condition_items: SignalConditionItems,
     /// The error's effect on the statement and transaction.
     pub effect: ErrorTransactionEffect,
+    /// For a conflict with another instance, its number in the instance's log of conflicts.
+    pub conflict_number: Option<u64>,
 }
 
 /// An error's effect on the statement and transaction. It is separate from the error number, because a stored
@@ -124,6 +126,7 @@ impl SqlError {
             message: message.into(),
             condition_items: None,
             effect: ErrorTransactionEffect::default(),
+            conflict_number: None,
         }
     }
     /// Error 1064. `near` is the text from the position at which the parser stopped.

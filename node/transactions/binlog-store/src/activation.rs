@@ -67,7 +67,7 @@ impl BinaryLog {
             head.is_open = false;
             // On a new volume, the log is complete from the start.
             if counter.is_none() && txn.scan(&databases_range(), false, 1, ReadMode::Latest)?.is_empty() {
-                txn.seal(&binary_log_key())?;
+                txn.seal(&binary_log_key(), None)?;
                 self.start_history(
                     &mut head,
                     switch,

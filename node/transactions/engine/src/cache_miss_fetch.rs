@@ -117,7 +117,7 @@ impl Engine {
     ) -> Result<FetchOutcome, StoreError> {
         if io.reset_count.is_some_and(|reset_count| reset_count != self.reset_count.load(Ordering::SeqCst)) {
             // Storage no longer keeps the versions that the snapshot needs.
-            return Err(StoreError::Conflict { detail: HISTORY_GONE.into() });
+            return Err(StoreError::conflict(HISTORY_GONE));
         }
         // Read the oldest open snapshot before starting the fetch, so that no snapshot that later uses the
         // fetched rows is older than `from`.
@@ -143,8 +143,10 @@ impl Engine {
         let mut guard = FetchGuard { engine: self, in_flight: in_flight.clone(), id, result: Err(died) };
         self.fetch_count.fetch_add(1, Ordering::Relaxed);
         let (start, end) = (in_flight.gap.start.clone(), in_flight.gap.end.clone());
-        let request = BlockRequest { id: 0, start, end, reverse, bytes_max, from, newest: false, at_least };
-        let result = io.volume.read_block(request).and_then(|block| self.install_block(id, block, read));
+        let request =
+            BlockRequest { start, end, reverse, bytes_max, from, at_least, ..BlockRequest::default() };
+        let blocks = io.volume.read_blocks(request);
+        let result = blocks.and_then(|mut blocks| self.install_block(id, blocks.swap_remove(0), read));
         guard.result = result.clone().map(|_| ());
         result
     }
@@ -155,7 +157,7 @@ impl Engine {
         mut block: RowBlock,
         read: &mut dyn FnMut(&mut Cache),
     ) -> Result<FetchOutcome, StoreError> {
-        Cache::detach_large_values(&mut block);
+        block.rows.detach();
         let horizon = self.snapshots.horizon();
         let fetched = self.update_cache(|cache| {
             let installed = cache.install(id, block, &horizon);

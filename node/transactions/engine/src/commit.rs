@@ -7,7 +7,7 @@ use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
 use node_core::txn::ReadCheck;
 use node_core::{locked_keys, purge};
-use node_store_api::row_store::StoreError;
+use node_store_api::row_store::{LockWait, StoreError, StoreTxn};
 
 use super::conflicts::base_heights;
 use super::txn::EngineTxn;
@@ -26,7 +26,7 @@ impl EngineTxn {
             let deps = (*self.engine.snapshots.latest_vector()).clone();
             // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
             // before those changes become visible in `deps`.
-            self.ensure_active()?;
+            self.ensure_no_conflict()?;
             // The read check of a parent row may just have moved to a version that `deps` does not include.
             if deps.covers(&self.read_positions) {
                 return Ok(deps);
@@ -40,8 +40,8 @@ impl EngineTxn {
             // At SERIALIZABLE, the duplicate check of an INSERT is a read like any other.
             self.locked.values_mut().for_each(|locked| locked.check = true);
         }
-        let (mut writes, mut checks) =
-            locked_keys::build_write_set(&mut self.locked, self.write_set.take(), mode);
+        let (changes, loaded) = self.write_set.take_with_loaded();
+        let (mut writes, mut checks) = locked_keys::build_write_set(&self.locked, changes, loaded, mode);
         if self.engine.cache.read().is_purging() {
             purge::use_purge_floor_as_base(&mut writes, &mut checks, &deps);
         }
@@ -50,8 +50,8 @@ impl EngineTxn {
     }
 
     pub(super) fn try_commit(&mut self) -> Result<(), StoreError> {
-        self.ensure_active()?;
-        if self.write_set.is_empty() {
+        self.ensure_no_conflict()?;
+        if !self.write_set.has_changes() {
             if !is_injected(InjectedBug::AnswerPrecedesGroup) {
                 self.await_groups()?;
             }
@@ -59,6 +59,14 @@ impl EngineTxn {
         }
         if self.has_for_update_locks {
             self.rewrite_locked_rows()?;
+        }
+        // A raised key may have changed since the snapshot.
+        self.options.snapshot_isolation = false;
+        for (key, value) in std::mem::take(&mut self.raised_at_commit) {
+            let old = self.lock(&key, LockWait::UpTo(self.options.lock_wait))?;
+            if old.is_none_or(|old| old < value) {
+                self.put(key, value)?;
+            }
         }
         self.with_outbox_entries(|txn| {
             if !txn.commit_in_group()? {
@@ -68,11 +76,24 @@ impl EngineTxn {
         })
     }
 
+    /// Fails with the cause of a rejection, if the commit that won can be found. A single statement does not wait for
+    /// that commit, because its client sees no error.
+    fn await_winner(&mut self) -> Result<(), StoreError> {
+        if self.engine.config.mode == ClusterMode::SingleMaster {
+            return Ok(());
+        }
+        self.ensure_active()?;
+        if !self.options.single_statement && self.volume.barrier(&self.options.killed).is_ok() {
+            self.ensure_no_conflict()?;
+        }
+        Ok(())
+    }
+
     /// Proposes the transaction once. Returns `Continue` if it was rejected and should be proposed again.
     fn propose(&mut self) -> Result<ControlFlow<()>, StoreError> {
         let read_ranges = self.read_ranges();
         let deps = self.compute_dependencies()?;
-        let saved = self.save_for_retry();
+        let saved = self.save_for_retry().map(|saved| (saved, deps.clone()));
         let proposal = self.build_proposal(deps, read_ranges);
         if proposal.writes.is_empty() {
             return self.commit_without_writes().map(ControlFlow::Break);
@@ -92,13 +113,15 @@ impl EngineTxn {
         match self.volume.commit(proposal) {
             Ok(_) => Ok(ControlFlow::Break(())),
             Err(CommitError::Conflict(detail)) => {
-                if let Some(saved) = saved
-                    && self.prepare_retry(saved)?
-                {
-                    return Ok(ControlFlow::Continue(()));
+                match saved {
+                    Some((saved, deps)) => {
+                        if self.prepare_retry(saved, &deps)? {
+                            return Ok(ControlFlow::Continue(()));
+                        }
+                    }
+                    None => self.await_winner()?,
                 }
-                self.engine.conflicts.record(bases, self.options.single_statement);
-                Err(self.abort_with_conflict(detail))
+                Err(self.lose_vote(detail, bases))
             }
             Err(CommitError::Unavailable(reason)) => Err(StoreError::Unavailable { reason }),
             Err(CommitError::Unknown(reason)) => Err(StoreError::OutcomeUnknown { reason }),

@@ -1,12 +1,10 @@
-//! A log of recent write conflicts with other instances, for diagnostics: which row was affected and which
+//! A log of recent write conflicts with other instances, for diagnostics: which key was affected and which
 //! writer won.
 //!
-//! The winner is looked up on demand, because its commit may arrive after the rejection.
+//! If the storage nodes reject a commit before the winner has arrived, the winner is looked up on demand.
 
 use std::collections::VecDeque;
-use std::time::SystemTime;
 
-use bytes::Bytes;
 use node_core::cache::{CacheLookup, ReadView};
 use node_core::ids::{Height, Key, WriterSlot};
 use node_core::purge::is_purge_floor_version;
@@ -14,38 +12,42 @@ use node_core::txn::Write;
 use node_locks::Mutex;
 use node_locks::runtime;
 use node_store_api::lock_rows::is_lock_key;
+use node_store_api::row_store::{ConflictKind, StoreError, WriteConflict};
 
+use super::txn::EngineTxn;
 use super::{Engine, is_catalog_key};
 
 /// Number of conflicts kept. Each has at most `KEYS_MAX` keys.
-const CONFLICTS_MAX: usize = 50;
+const CONFLICTS_MAX: usize = 100;
 const KEYS_MAX: usize = 16;
 
 /// The keys that a transaction wrote, each with the version number that it replaced.
 pub(super) type BaseVersionNumbers = Vec<(Key, Height)>;
 
+/// The commit of another instance with which a transaction conflicts.
+#[derive(Clone, Debug)]
+pub(super) struct ConflictCause {
+    pub(super) kind: ConflictKind,
+    pub(super) key: Key,
+    pub(super) winner: Option<WriterSlot>,
+}
+
+impl ConflictCause {
+    pub(super) fn new(kind: ConflictKind, key: &[u8], winner: Option<WriterSlot>) -> ConflictCause {
+        let kind = if is_catalog_key(key) { ConflictKind::Definition } else { kind };
+        ConflictCause { kind, key: Key::copy_from_slice(key), winner }
+    }
+}
+
 #[derive(Debug)]
 struct ConflictEntry {
-    at: SystemTime,
-    bases: BaseVersionNumbers,
-    single_statement: bool,
+    conflict: WriteConflict,
+    /// The keys among which to look for the winner's write, if the winner is unknown.
+    candidates: BaseVersionNumbers,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ConflictLog(Mutex<(u64, VecDeque<ConflictEntry>)>);
-
-/// A transaction of this instance that lost a write conflict.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WriteConflict {
-    /// Sequence number of the conflict, starting at 1.
-    pub number: u64,
-    pub at: SystemTime,
-    /// Whether the transaction was a single statement, which is retried automatically.
-    pub single_statement: bool,
-    pub key: Key,
-    /// The writer slot that overwrote the key and the value it wrote, or `None` until that commit arrives.
-    pub winner: Option<(WriterSlot, Option<Bytes>)>,
-}
+pub(super) struct ConflictLog(Mutex<VecDeque<ConflictEntry>>);
 
 /// Returns the written keys and the version numbers that they replace, to be logged if the transaction loses
 /// a conflict.
@@ -55,52 +57,70 @@ pub(super) fn base_heights(writes: &[Write]) -> BaseVersionNumbers {
     writes.iter().take(KEYS_MAX).map(|write| (write.key.clone(), before(write))).collect()
 }
 
-/// Returns whether the key belongs to index 0 of its table, which records used AUTO_INCREMENT values.
-fn is_auto_increment_key(key: &[u8]) -> bool {
-    key.get(4..6) == Some(&[0, 0])
+/// Returns whether the key is a lock row, or in index 0 of its table, which records used AUTO_INCREMENT values.
+fn is_internal_key(key: &[u8]) -> bool {
+    is_lock_key(key) || !is_catalog_key(key) && key.get(4..6) == Some(&[0, 0])
 }
 
-impl ConflictLog {
-    /// Logs a conflict. Catalog keys, lock rows and AUTO_INCREMENT records are omitted, because they are not
-    /// user-visible rows.
-    pub(super) fn record(&self, mut bases: BaseVersionNumbers, single_statement: bool) {
-        bases.retain(|(key, _)| !is_catalog_key(key) && !is_lock_key(key) && !is_auto_increment_key(key));
-        if bases.is_empty() {
-            return;
+impl EngineTxn {
+    /// Rolls the transaction back, and logs the cause.
+    pub(super) fn lose_conflict(&mut self, cause: ConflictCause) -> StoreError {
+        let detail = format!("another instance has committed first ({:?})", cause.kind);
+        // Sessions retry their own changes of the catalog.
+        let is_shown = !is_internal_key(&cause.key)
+            && (cause.kind != ConflictKind::Definition || self.write_set.get(&cause.key).is_none());
+        let number = is_shown.then(|| self.log_conflict(cause, Vec::new()));
+        self.request_turn();
+        self.abort(StoreError::Conflict { detail, number })
+    }
+
+    /// Rolls back a transaction that the storage nodes have rejected. One of `bases` is probably the cause.
+    pub(super) fn lose_vote(&mut self, detail: String, mut bases: BaseVersionNumbers) -> StoreError {
+        bases.retain(|(key, _)| !is_catalog_key(key) && !is_internal_key(key));
+        let cause = bases.first().map(|(key, _)| ConflictCause::new(ConflictKind::Row, key, None));
+        let number = cause.map(|cause| self.log_conflict(cause, bases));
+        self.request_turn();
+        self.abort(StoreError::Conflict { detail, number })
+    }
+
+    fn log_conflict(&self, cause: ConflictCause, candidates: BaseVersionNumbers) -> u64 {
+        let mut entries = self.engine.conflicts.0.lock();
+        let number = entries.back().map_or(0, |last| last.conflict.number) + 1;
+        if entries.len() == CONFLICTS_MAX {
+            entries.pop_front();
         }
-        let mut entries = self.0.lock();
-        entries.0 += 1;
-        if entries.1.len() == CONFLICTS_MAX {
-            entries.1.pop_front();
-        }
-        entries.1.push_back(ConflictEntry { at: runtime::system_time(), bases, single_statement });
+        let conflict = WriteConflict {
+            number,
+            at: runtime::system_time(),
+            connection: self.options.connection,
+            single_statement: self.options.single_statement,
+            kind: cause.kind,
+            key: cause.key,
+            winner: cause.winner.map(|writer_slot| writer_slot.0),
+        };
+        entries.push_back(ConflictEntry { conflict, candidates });
+        number
     }
 }
 
 impl Engine {
     /// Returns the recent conflicts with a number above `after`.
     pub fn conflicts(&self, after: u64) -> Vec<WriteConflict> {
-        let entries = self.conflicts.0.lock();
-        let first = entries.0 - entries.1.len() as u64 + 1;
-        let new = (first..).zip(&entries.1).filter(|(number, _)| *number > after);
+        let mut entries = self.conflicts.0.lock();
         let cache = self.cache.read();
-        new.filter_map(|(number, entries)| {
-            let overwritten =
-                entries.bases.iter().find_map(|(key, height)| match cache.get(key, ReadView::Newest) {
-                    CacheLookup::Hit(Some(now)) if now.ver.height > *height => {
-                        Some((key, Some((now.ver.txn.writer_slot, now.value.clone()))))
-                    }
-                    _ => None,
-                });
-            let (key, winner) = overwritten.or_else(|| Some((&entries.bases.first()?.0, None)))?;
-            Some(WriteConflict {
-                number,
-                at: entries.at,
-                single_statement: entries.single_statement,
-                key: key.clone(),
-                winner,
-            })
-        })
-        .collect()
+        let overwritten = |(key, height): &(Key, Height)| match cache.get(key, ReadView::Newest) {
+            CacheLookup::Hit(Some(now)) if now.ver.height > *height => {
+                Some((key.clone(), Some(self.other_writer(now.ver.txn)?.0)))
+            }
+            _ => None,
+        };
+        let resolved = |ConflictEntry { conflict, candidates }: &mut ConflictEntry| {
+            if let Some(found) = candidates.iter().find_map(overwritten) {
+                (conflict.key, conflict.winner) = found;
+                candidates.clear();
+            }
+            conflict.clone()
+        };
+        entries.iter_mut().filter(|entry| entry.conflict.number > after).map(resolved).collect()
     }
 }

@@ -10,6 +10,8 @@
 
 use node_store_api::row_store::{ReadMode, StoreError};
 
+use super::conflicts::ConflictCause;
+use super::snapshots::OpenSnapshot;
 use super::txn::EngineTxn;
 
 impl EngineTxn {
@@ -18,18 +20,38 @@ impl EngineTxn {
     }
 
     /// Makes the transaction's next write, locking read or commit fail with a conflict.
-    pub(super) fn doom(&mut self, detail: String) {
-        self.doomed.get_or_insert(detail);
+    pub(super) fn doom(&mut self, cause: ConflictCause) {
+        self.doomed.get_or_insert(cause);
+    }
+
+    /// Makes a snapshot from before the conflicting commit that of a doomed transaction, or else releases it.
+    pub(super) fn keep_snapshot_if_doomed(&mut self, before: OpenSnapshot) {
+        if self.doomed.is_some() && self.snapshot.is_none() {
+            self.snapshot = Some(before);
+        } else {
+            self.engine.snapshots.release(before);
+        }
     }
 
     /// Returns an error if the transaction is aborted, and aborts it if it is doomed. Call this before every
     /// operation except a snapshot read, and after every read of the newest version.
     pub(super) fn ensure_active(&mut self) -> Result<(), StoreError> {
         self.ensure_readable()?;
-        match self.doomed.take() {
-            Some(detail) => Err(self.abort_with_conflict(detail)),
-            None => Ok(()),
+        if self.is_check_due() {
+            self.check_suspects()?;
         }
+        self.abort_if_doomed()
+    }
+
+    /// Like [`EngineTxn::ensure_active`], but considers every commit that this instance has applied.
+    pub(super) fn ensure_no_conflict(&mut self) -> Result<(), StoreError> {
+        self.ensure_readable()?;
+        self.check_suspects()?;
+        self.abort_if_doomed()
+    }
+
+    fn abort_if_doomed(&mut self) -> Result<(), StoreError> {
+        self.doomed.take().map_or(Ok(()), |cause| Err(self.lose_conflict(cause)))
     }
 
     /// Returns an error if the transaction may no longer read in this mode.

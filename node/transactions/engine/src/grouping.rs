@@ -13,6 +13,7 @@ use node_core::commit_groups::{self, CommitGroups, GroupId, MemberStep, RowAcces
 use node_core::coordinator::Millis;
 use node_core::ids::{Height, Key, TxnId, WriterSlot};
 use node_core::locks::{KeySpan, LockMode, LockOwner};
+use node_core::purge::is_purge_floor_version;
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_locks::Mutex;
@@ -184,10 +185,8 @@ impl EngineTxn {
     fn abort_after_group_failure(&mut self, error: CommitError) -> StoreError {
         match error {
             CommitError::Conflict(detail) => {
-                if let (Some(key), Some(height)) = (&self.grouping.first_row, self.first_row_height()) {
-                    self.engine.conflicts.record(vec![(key.clone(), height)], true);
-                }
-                self.abort_with_conflict(detail)
+                let first_row = self.grouping.first_row.clone().zip(self.first_row_height());
+                self.lose_vote(detail, first_row.into_iter().collect())
             }
             CommitError::Unavailable(reason) => self.abort(StoreError::Unavailable { reason }),
             CommitError::Unknown(reason) => self.abort(StoreError::OutcomeUnknown { reason }),
@@ -247,12 +246,32 @@ impl EngineTxn {
             drop(cache);
             match step {
                 MemberStep::Wait(until) => engine.groups.park(until),
-                MemberStep::Propose { group, proposal, members } => {
+                MemberStep::Propose { group, proposal, is_suspect: true, .. }
+                    if !self.has_current_bases(&proposal) =>
+                {
+                    let error = CommitError::Conflict("a row was changed by a large transaction".to_owned());
+                    engine.groups.update(|all, _| all.finish(group, Err(error)));
+                }
+                MemberStep::Propose { group, proposal, members, .. } => {
                     self.propose_group(group, proposal, members)
                 }
                 MemberStep::Finished(result) => return result,
             }
         }
+    }
+
+    /// Reads the keys of a proposal, and returns whether each is known to be still at its base.
+    fn has_current_bases(&self, Proposal { writes, checks, .. }: &Proposal) -> bool {
+        let writes = writes.iter().map(|write| (&write.key, write.base));
+        writes.chain(checks.iter().map(|check| (&check.key, check.base))).all(|(key, base)| {
+            let Ok(newest) = self.engine.read_point(self.read_context(), key, ReadView::Newest) else {
+                return false;
+            };
+            match is_purge_floor_version(base) {
+                true => newest.is_none_or(|newest| newest.value.is_none()),
+                false => newest.map(|newest| newest.ver) == base,
+            }
+        })
     }
 
     fn propose_group(&self, group: GroupId, proposal: Proposal, members: usize) {

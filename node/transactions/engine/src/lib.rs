@@ -23,6 +23,7 @@ mod doomed_txns;
 mod early_release;
 mod exact_conflicts;
 mod grouping;
+mod large_commits;
 mod lock_manager;
 mod lock_server_client;
 mod lock_wait_stats;
@@ -66,8 +67,6 @@ use self::undecided_commits::UndecidedCommits;
 use self::xa_transactions::PreparedTxns;
 
 pub use self::cluster_row_locks::STORAGE_OUTDATED_WARNING;
-pub use self::conflicts::WriteConflict;
-
 pub use self::lock_server_client::{LockRequestSender, LockServerClient};
 pub use self::lock_wait_stats::LockWaitStats;
 pub use self::store::EngineStore;
@@ -300,10 +299,7 @@ impl Engine {
             // transaction has locked, that transaction must learn that it has to abort no later than when it
             // reads another row of the same commit.
             for txn in new.iter().filter(|txn| self.is_from_other_writer(txn)) {
-                self.lock_manager.notify_changed(txn);
-                txn.bulk.iter().for_each(|bulk| self.lock_manager.notify_ranges_changed(&bulk.ranges));
-                self.lock_manager.notify_read_checks(txn);
-                self.lock_manager.notify_gap_writes(txn);
+                self.lock_manager.notify_commit(txn);
             }
             cache.applied().clone()
         });

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use foldhash::{HashMap, HashSet};
-use node_core::ids::{Height, Key, KeyVersion};
+use node_core::ids::{Key, KeyVersion, WriterSlot};
 use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable, RecordGap};
 use node_core::read_ranges;
 use node_core::txn::{KeyRange, ReadCheck, Txn};
@@ -21,7 +21,9 @@ use node_store_api::row_store::{OpenTransaction, RowLock, TxnOptions};
 use super::KILL_POLL;
 use super::LockWaitStats;
 use super::cluster_row_locks::to_row_lock;
-use super::exact_conflicts::WrittenSpan;
+use super::exact_conflicts::GapWrite;
+use super::large_commits::Suspects;
+use super::reads::next_key;
 use super::snapshots::{OpenSnapshot, SnapshotRegistry};
 
 /// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or has read checks
@@ -32,8 +34,6 @@ pub(super) const FENCED: u8 = 2;
 pub(super) const RESET: u8 = 4;
 /// Maximum number of locked keys in a listing.
 const LISTED_MAX: usize = 10_000;
-/// The version number that is reported for a key which a large transaction may have written.
-pub(super) const UNKNOWN_HEIGHT: Height = Height(u64::MAX);
 /// Maximum number of unprocessed writes into a transaction's gap locks. Further writes count as phantoms.
 const GAP_WRITES_MAX: usize = 4096;
 /// Number of locks released before yielding the lock table to other threads.
@@ -43,10 +43,9 @@ const RELEASE_BATCH_LOCKS: usize = 256;
 #[derive(Debug)]
 pub(super) struct LockedKeyChange {
     pub(super) key: Key,
-    /// The key's new version number.
-    pub(super) height: Height,
-    /// The new version, if the write is known to neither delete nor seal the key.
-    pub(super) update: Option<KeyVersion>,
+    pub(super) ver: KeyVersion,
+    /// Whether the write is known to neither delete nor seal the key.
+    pub(super) is_update: bool,
 }
 
 #[derive(Debug, Default)]
@@ -55,10 +54,10 @@ struct TxnInboxState {
     /// Whether another transaction has cancelled this one's wait to break a deadlock.
     is_deadlock_victim: bool,
     changes: Vec<LockedKeyChange>,
-    checked: Vec<Key>,
-    any_checked: bool,
-    phantom: bool,
-    gap_writes: Vec<WrittenSpan>,
+    checked: Vec<(Key, WriterSlot)>,
+    suspects: Suspects,
+    phantom: Option<GapWrite>,
+    gap_writes: Vec<GapWrite>,
     snapshot: Option<OpenSnapshot>,
     /// Whether the locks belong to a prepared transaction, which reads no more rows and needs no snapshot.
     detached: bool,
@@ -73,14 +72,14 @@ pub(super) struct TxnNotifications {
     pub(super) changes: Vec<LockedKeyChange>,
     /// Keys that this transaction has sealed against new references, and on which another committed
     /// transaction has a read check. Each is reported once.
-    pub(super) checked: Vec<Key>,
-    /// Whether a large transaction with unknown read checks has committed. This is reported once.
-    pub(super) any_checked: bool,
-    /// Whether a commit has written into a range that the transaction has gap-locked. This is reported once.
-    pub(super) phantom: bool,
+    pub(super) checked: Vec<(Key, WriterSlot)>,
+    /// What large commits may have changed. This is reported once.
+    pub(super) suspects: Suspects,
+    /// A write into a range that the transaction has gap-locked. This is reported once.
+    pub(super) phantom: Option<GapWrite>,
     /// For a transaction that uses the lock server, the writes into its gap locks, in commit order. They are
     /// reported once, and instead of `phantom`.
-    pub(super) gap_writes: Vec<WrittenSpan>,
+    pub(super) gap_writes: Vec<GapWrite>,
     /// A snapshot that includes none of the reported commits. The receiver must release it.
     pub(super) snapshot: Option<OpenSnapshot>,
 }
@@ -137,7 +136,7 @@ impl TxnInbox {
             flags,
             changes: std::mem::take(&mut state.changes),
             checked: std::mem::take(&mut state.checked),
-            any_checked: std::mem::take(&mut state.any_checked),
+            suspects: std::mem::take(&mut state.suspects),
             phantom: std::mem::take(&mut state.phantom),
             gap_writes: std::mem::take(&mut state.gap_writes),
             snapshot: state.snapshot.take(),
@@ -188,6 +187,75 @@ impl LockManagerState {
         }
     }
 
+    /// Notifies the transactions that hold locks on the keys that the committed `txn` has written.
+    fn notify_changes(&self, txn: &Txn) {
+        for write in &txn.writes {
+            for inbox in self.table.holders(&write.key).filter_map(|(owner, _)| self.inboxes.get(&owner)) {
+                let sealed = txn.checks.binary_search_by(|check| check.key.cmp(&write.key)).is_ok();
+                let (ver, is_update) = (write.version(txn.id), write.value.is_some() && !sealed);
+                inbox.notify(CHANGED, |state| {
+                    state.changes.push(LockedKeyChange { key: write.key.clone(), ver, is_update })
+                });
+            }
+        }
+    }
+
+    /// Notifies the transactions that have sealed a key on which the committed `txn` has a read check.
+    fn notify_read_checks(&self, txn: &Txn) {
+        for (owner, sealed) in &self.sealed {
+            let Some(inbox) = self.inboxes.get(owner) else { continue };
+            for check in txn.checks.iter().filter(|check| sealed.contains(&check.key)) {
+                inbox.notify(CHANGED, |state| state.checked.push((check.key.clone(), txn.id.writer_slot)));
+            }
+        }
+    }
+
+    /// Notifies the transactions into whose gap locks the committed `txn` has written.
+    fn notify_gap_writes(&self, txn: &Txn) {
+        for (owner, inbox) in self.table.gap_owners().filter_map(|owner| self.inboxes.get_key_value(&owner)) {
+            for write in
+                txn.writes.iter().filter(|it| self.table.has_gap_lock_within(*owner, &it.key, &it.key))
+            {
+                let (writer, is_deletion) = (txn.id.writer_slot, write.value.is_none());
+                let write = GapWrite { key: write.key.clone(), writer, is_deletion };
+                inbox.notify(CHANGED, |state| {
+                    if inbox.uses_lock_server && state.gap_writes.len() < GAP_WRITES_MAX {
+                        state.gap_writes.push(write);
+                    } else {
+                        state.phantom.get_or_insert(write);
+                    }
+                });
+            }
+        }
+    }
+
+    /// Notifies the transactions that have locks within the ranges that summarize a large commit. Its read checks
+    /// are unknown, so those that have sealed any key are notified too.
+    fn notify_suspects(&self, ranges: &[KeyRange]) {
+        for (owner, inbox) in &self.inboxes {
+            let mut gaps = Vec::new();
+            for (from, to) in self.table.gap_ranges(*owner) {
+                let overlapping = ranges[ranges.partition_point(|range| range.last < *from)..].iter();
+                gaps.extend(overlapping.take_while(|range| to.is_none_or(|to| range.first < *to)).map(
+                    |range| {
+                        let after = next_key(&range.last);
+                        (
+                            Key::copy_from_slice(from.max(&range.first)),
+                            to.map_or(&after, |to| to.min(&after)).clone(),
+                        )
+                    },
+                ));
+            }
+            let has_keys = || self.table.keys_within(*owner, ranges).next().is_some();
+            if !gaps.is_empty() || self.sealed.contains_key(owner) || has_keys() {
+                inbox.notify(CHANGED, |state| {
+                    ranges.iter().for_each(|range| state.suspects.add_range(range));
+                    state.suspects.gaps.extend(gaps);
+                });
+            }
+        }
+    }
+
     fn wake(&self, owners: &[LockOwner]) {
         for inbox in owners.iter().filter_map(|owner| self.inboxes.get(owner)) {
             inbox.state.lock().granted = true;
@@ -202,9 +270,6 @@ pub(super) struct LockManager {
     next: AtomicU64,
     /// Whether any transaction holds a gap lock.
     any_gap_locks: AtomicBool,
-    /// Whether any transaction has sealed a key, which makes it conflict with other transactions' read checks
-    /// of that key.
-    any_sealed: AtomicBool,
     pub(super) waits: LockWaitStats,
     snapshots: Arc<SnapshotRegistry>,
 }
@@ -377,70 +442,29 @@ impl LockManager {
             inner = self.inner.yield_to_waiters(inner);
         }
         inner.inboxes.remove(&owner);
-        if inner.sealed.remove(&owner).is_some() {
-            self.any_sealed.store(!inner.sealed.is_empty(), Ordering::Relaxed);
-        }
+        inner.sealed.remove(&owner);
         if self.any_gap_locks.load(Ordering::Relaxed) {
             self.any_gap_locks.store(inner.table.has_gap_locks(), Ordering::Relaxed);
         }
     }
 
-    /// Notifies the transactions that hold locks on the keys that the committed `txn` has written.
-    pub(super) fn notify_changed(&self, txn: &Txn) {
+    /// Notifies the transactions with which another instance's commit may conflict.
+    pub(super) fn notify_commit(&self, txn: &Txn) {
         let inner = self.inner.lock();
         if inner.table.is_empty() {
             return;
         }
-        for write in &txn.writes {
-            for (owner, _) in inner.table.holders(&write.key) {
-                if let Some(inbox) = inner.inboxes.get(&owner) {
-                    let sealed = txn.checks.binary_search_by(|check| check.key.cmp(&write.key)).is_ok();
-                    let update = (write.value.is_some() && !sealed).then(|| write.version(txn.id));
-                    let change = LockedKeyChange { key: write.key.clone(), height: write.height(), update };
-                    inbox.notify(CHANGED, |state| state.changes.push(change));
-                }
-            }
+        if let Some(bulk) = &txn.bulk {
+            return inner.notify_suspects(&bulk.ranges);
         }
+        inner.notify_changes(txn);
+        inner.notify_read_checks(txn);
+        inner.notify_gap_writes(txn);
     }
 
-    /// Notifies the holders of all keys in the ranges, because a large transaction may have changed any of
-    /// them.
-    pub(super) fn notify_ranges_changed(&self, ranges: &[KeyRange]) {
-        let inner = self.inner.lock();
-        for (key, owner) in inner.table.holders_within(ranges) {
-            if let Some(inbox) = inner.inboxes.get(&owner) {
-                let change = LockedKeyChange { key: key.clone(), height: UNKNOWN_HEIGHT, update: None };
-                inbox.notify(CHANGED, |state| state.changes.push(change));
-            }
-        }
-    }
-
-    /// Notifies the transactions into whose gap locks the committed `txn` may have written.
-    pub(super) fn notify_gap_writes(&self, txn: &Txn) {
-        let inner = self.inner.lock();
-        let owners = inner.table.gap_owners().filter(|owner| inner.table.is_gap_written_by(*owner, txn));
-        for (owner, inbox) in owners.filter_map(|owner| inner.inboxes.get_key_value(&owner)) {
-            inbox.notify(CHANGED, |state| {
-                if inbox.uses_lock_server && state.gap_writes.len() < GAP_WRITES_MAX {
-                    let is_locked = |write: &WrittenSpan| {
-                        inner.table.has_gap_lock_within(*owner, &write.first, &write.last)
-                    };
-                    state.gap_writes.extend(WrittenSpan::all_of(txn).filter(is_locked));
-                } else {
-                    state.phantom = true;
-                }
-            });
-        }
-    }
-
-    /// Returns the parts of the half-open range from `start` to `end` that the owner has gap-locked.
-    pub(super) fn gap_locks_within(&self, owner: LockOwner, start: &Key, end: &Key) -> Vec<(Key, Key)> {
-        let inner = self.inner.lock();
-        let parts = inner
-            .table
-            .gap_ranges(owner)
-            .map(|(from, to)| (from.max(start), to.map_or(end, |to| to.min(end))));
-        parts.filter(|(from, to)| from < to).map(|(from, to)| (from.clone(), to.clone())).collect()
+    /// Returns the keys that the owner has locked within the sorted ranges.
+    pub(super) fn keys_within(&self, owner: LockOwner, ranges: &[KeyRange]) -> Vec<Key> {
+        self.inner.lock().table.keys_within(owner, ranges).cloned().collect()
     }
 
     /// Returns the owner's gap locks, encoded as the read ranges of a proposal.
@@ -450,31 +474,7 @@ impl LockManager {
 
     /// Registers the lock owner to be notified when another transaction commits with a read check on the key.
     pub(super) fn seal(&self, owner: LockOwner, key: &Key) {
-        let mut inner = self.inner.lock();
-        inner.sealed.entry(owner).or_default().insert(key.clone());
-        self.any_sealed.store(true, Ordering::Relaxed);
-    }
-
-    /// Notifies the transactions that have sealed a key on which the committed `txn` has a read check. The
-    /// read checks of a large transaction are unknown, so every transaction that has sealed any key is
-    /// notified.
-    pub(super) fn notify_read_checks(&self, txn: &Txn) {
-        if !self.any_sealed.load(Ordering::Relaxed) {
-            return;
-        }
-        let inner = self.inner.lock();
-        for (owner, sealed) in &inner.sealed {
-            let Some(inbox) = inner.inboxes.get(owner) else { continue };
-            if txn.bulk.is_some() {
-                inbox.notify(CHANGED, |state| state.any_checked = true);
-                continue;
-            }
-            let checked = txn.checks.iter().filter(|check| sealed.contains(&check.key));
-            let checked: Vec<Key> = checked.map(|check| check.key.clone()).collect();
-            if !checked.is_empty() {
-                inbox.notify(CHANGED, |state| state.checked.extend(checked));
-            }
-        }
+        self.inner.lock().sealed.entry(owner).or_default().insert(key.clone());
     }
 
     /// Sets a notification flag for every registered owner.

@@ -18,12 +18,11 @@ use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_locks::runtime;
-use node_store_api::row_store::{Isolation, StoreError};
+use node_store_api::row_store::{ConflictKind, Isolation, KeyRange, StoreError};
 
+use super::conflicts::ConflictCause;
 use super::is_catalog_key;
-use super::lock_manager::{
-    FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications, UNKNOWN_HEIGHT,
-};
+use super::lock_manager::{FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications};
 use super::reads::next_key;
 use super::txn::{EngineTxn, live_version};
 
@@ -38,10 +37,6 @@ const MEMORY_STEP_BYTES: usize = 256 << 10;
 /// A callback that requests a lock for an owner, with a timeout.
 type LockRequestFn<'a> = &'a mut dyn FnMut(&EngineTxn, (LockOwner, &TxnInbox), Duration) -> LockWaitResult;
 
-fn describe_overwrite(height: Height) -> String {
-    format!("another instance has committed version {} of a locked row", height.0)
-}
-
 impl EngineTxn {
     /// Processes the notifications in the transaction's inbox. A conflicting commit dooms the transaction.
     /// The loss of the writer role or of row versions aborts it.
@@ -50,17 +45,21 @@ impl EngineTxn {
             return Ok(());
         };
         let mut notifications = inbox.take_notifications();
-        let (flags, snapshot) = (notifications.flags, notifications.snapshot.take());
+        let (flags, mut snapshot) = (notifications.flags, notifications.snapshot.take());
+        let suspects = std::mem::take(&mut notifications.suspects);
         if self.doomed.is_none() {
             self.doom_if_conflicted(notifications, snapshot.as_ref().map(|snapshot| &*snapshot.vector));
         }
-        match snapshot {
-            Some(snapshot) if self.doomed.is_some() && self.snapshot.is_none() => {
-                self.snapshot = Some(snapshot)
-            }
-            Some(snapshot) => self.engine.snapshots.release(snapshot),
-            None => {}
+        if self.doomed.is_some() {
+            // An earlier large commit may conflict too.
+            self.unchecked
+                .take()
+                .into_iter()
+                .for_each(|earlier| self.keep_snapshot_if_doomed(earlier.before));
+        } else if !suspects.is_empty() {
+            snapshot = snapshot.and_then(|before| self.add_suspects(suspects, before));
         }
+        snapshot.into_iter().for_each(|before| self.keep_snapshot_if_doomed(before));
         if flags & FENCED != 0 {
             return Err(self.abort(StoreError::ReadOnly));
         }
@@ -73,41 +72,39 @@ impl EngineTxn {
     /// Dooms the transaction if one of the reported commits conflicts with it. The snapshot `before` includes
     /// none of these commits.
     fn doom_if_conflicted(&mut self, notifications: TxnNotifications, before: Option<&VersionVector>) {
-        let TxnNotifications { changes, checked, any_checked, phantom, gap_writes, .. } = notifications;
-        let has_insert =
-            || !gap_writes.is_empty() && before.is_none_or(|before| self.has_phantom(&gap_writes, before));
-        if self.has_cluster_gap_locks() && (phantom || has_insert()) {
-            return self.doom("another instance has written into a locked range".into());
-        }
+        let TxnNotifications { changes, checked, phantom, gap_writes, .. } = notifications;
+        self.doom_if_overwritten(changes);
         // Another transaction's read check conflicts with a sealed key only while this transaction still
         // writes that key. If the write was rolled back, other transactions may reference the row.
-        let mut sealed =
-            self.locked.iter().filter(|(_, held)| any_checked && held.sealed).map(|(key, _)| key);
-        if checked.iter().chain(&mut sealed).any(|key| self.write_set.get(key).is_some()) {
-            return self
-                .doom("another instance may have committed a row that refers to a deleted one".into());
+        if let Some((key, writer)) = checked.iter().find(|(key, _)| self.write_set.get(key).is_some()) {
+            self.doom(ConflictCause::new(ConflictKind::Reference, key, Some(*writer)));
         }
-        let mut overtaken = None;
-        for LockedKeyChange { key, mut height, update } in changes {
-            if height == UNKNOWN_HEIGHT && self.is_locked_in_cluster(&key) {
-                height = self.current_height(&key).unwrap_or(height);
+        if self.doomed.is_none() && self.has_cluster_gap_locks() {
+            let insert = || before.map_or(gap_writes.first(), |before| self.find_insert(&gap_writes, before));
+            if let Some(write) = phantom.as_ref().or_else(insert) {
+                self.doom(ConflictCause::new(ConflictKind::Range, &write.key, Some(write.writer)));
             }
-            if let Some(version) = update {
-                self.follow_parent_update(&key, version);
+        }
+    }
+
+    /// Dooms the transaction if it has read an older version of one of the keys.
+    pub(super) fn doom_if_overwritten(&mut self, changes: Vec<LockedKeyChange>) {
+        for LockedKeyChange { key, ver, is_update } in changes {
+            if is_update {
+                self.follow_parent_update(&key, ver);
             }
             match self.locked.get(&key) {
-                Some(held) if held.height() < height => {
-                    self.engine.conflicts.record(vec![(key, held.height())], self.options.single_statement);
-                    overtaken = Some(height);
+                Some(held) if held.height() < ver.height => {
+                    self.doom(ConflictCause::new(ConflictKind::Row, &key, Some(ver.txn.writer_slot)));
                 }
                 Some(_) => {}
                 // The key is locked, but the version read under the lock is not recorded yet. Save the new
-                // version number for `record_lock` to compare.
-                None => _ = self.notified_heights.insert(key, height),
+                // version for `record_lock` to compare.
+                None => {
+                    let notified = self.notified_versions.entry(key).or_insert(ver);
+                    *notified = ver.max(*notified);
+                }
             }
-        }
-        if let Some(height) = overtaken {
-            self.doom(describe_overwrite(height));
         }
     }
 
@@ -289,12 +286,14 @@ impl EngineTxn {
         self.lock_and_read(key, mode, false, self.options.lock_wait, None).map(|_| ())
     }
 
-    /// Locks a key that has never been written, without reading it. If another instance writes the key
+    /// Locks the index entry of a new row, without reading it. If another instance writes the key
     /// concurrently, this transaction is notified when that commit is applied.
     pub(super) fn lock_new_key(&mut self, key: &Key) -> Result<(), StoreError> {
         self.prepare_to_lock()?;
         self.acquire(key, LockMode::Insert, self.options.lock_wait)?;
-        self.record_lock(key, LockMode::Insert, false, None)
+        self.record_lock(key, LockMode::Insert, false, None)?;
+        self.locked.entry(key.clone()).and_modify(|held| held.follows_row = true);
+        Ok(())
     }
 
     /// Requires the key to still be at the version that the transaction has read when it commits.
@@ -308,18 +307,15 @@ impl EngineTxn {
             false => None,
         };
         let current = self.lock_and_read(key, LockMode::Shared, true, self.options.lock_wait, None)?;
-        let current = current.as_ref().and_then(live_version);
-        if read.is_some_and(|read| read != current) {
-            return Err(self.abort_with_conflict(
-                "a row that the transaction depends on has changed since it was read".into(),
-            ));
+        if read.is_some_and(|read| read != current.as_ref().and_then(live_version)) {
+            return Err(self.lose_row(key, current.map(|current| current.ver.txn)));
         }
         Ok(())
     }
 
     /// Seals a key that the transaction writes: the transaction fails if another instance first commits one
     /// that depends on that key, such as an insert whose foreign key references it.
-    pub(super) fn seal_key(&mut self, key: &Key) -> Result<(), StoreError> {
+    pub(super) fn seal_key(&mut self, key: &Key, children: Option<KeyRange>) -> Result<(), StoreError> {
         if self.engine.config.mode == ClusterMode::SingleMaster {
             return Ok(());
         }
@@ -327,6 +323,7 @@ impl EngineTxn {
         if let (Some(held), Some((owner, _))) = (self.locked.get_mut(key), &self.owner) {
             held.sealed = true;
             self.engine.lock_manager.seal(*owner, key);
+            self.seals.push((key.clone(), children));
         }
         Ok(())
     }
@@ -440,24 +437,32 @@ impl EngineTxn {
             && let Some(base) = base
             && !self.snapshot()?.sees(base.txn)
         {
-            return Err(self.abort_with_conflict("the row has changed since the snapshot".into()));
+            return Err(self.lose_row(key, Some(base.txn)));
         }
         let read = base.map_or(Height(0), |base| base.height);
-        if let Some(height) = self.notified_heights.remove(key).filter(|height| read < *height) {
-            return Err(self.abort_with_conflict(describe_overwrite(height)));
+        if let Some(notified) = self.notified_versions.remove(key).filter(|notified| read < notified.height) {
+            return Err(self.lose_row(key, Some(notified.txn)));
         }
         self.parents.keys.remove(key);
         let before = self.locked.len();
         if !locked_keys::record_lock(&mut self.locked, key, mode, check, version) {
-            return Err(
-                self.abort_with_conflict("another instance has committed a change to a locked row".into())
-            );
+            return Err(self.lose_row(key, base.map(|base| base.txn)));
         }
         if self.locked.len() > before {
             self.locked_key_bytes += key.len();
             self.enforce_size_limits(0)?;
         }
         Ok(())
+    }
+
+    /// Rolls the transaction back, because `writer` has changed a key since the transaction read it.
+    fn lose_row(&mut self, key: &Key, writer: Option<TxnId>) -> StoreError {
+        match writer.and_then(|txn| self.engine.other_writer(txn)) {
+            Some(winner) if self.engine.config.mode == ClusterMode::MultiMaster => {
+                self.lose_conflict(ConflictCause::new(ConflictKind::Row, key, Some(winner)))
+            }
+            _ => self.abort_with_conflict("a row has changed since the transaction read it".into()),
+        }
     }
 
     /// Returns an error if `more` additional bytes would exceed the transaction's size limit or the
@@ -509,7 +514,7 @@ mod tests {
     struct UnusedVolume;
 
     impl Volume for UnusedVolume {
-        fn read_block(&self, _: BlockRequest) -> Result<RowBlock, StoreError> {
+        fn read_blocks(&self, _: BlockRequest) -> Result<Vec<RowBlock>, StoreError> {
             Err(StoreError::Killed)
         }
         fn commit(&self, _: Proposal) -> Result<TxnId, CommitError> {
@@ -540,7 +545,7 @@ mod tests {
         let key = Key::from_static(b"key");
         assert_eq!(txn.acquire(&key, LockMode::Shared, Duration::ZERO), Ok(false));
         let write = Write { key: key.clone(), base: Some(at(1).ver), value: at(2).value };
-        engine.lock_manager.notify_changed(&Txn { writes: vec![write], ..Txn::default() });
+        engine.lock_manager.notify_commit(&Txn { writes: vec![write], ..Txn::default() });
         assert_eq!(txn.ensure_active(), Ok(()));
         txn.record_lock(&key, LockMode::Shared, true, Some(&at(read)))
     }

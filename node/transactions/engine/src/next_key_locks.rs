@@ -96,7 +96,14 @@ impl EngineTxn {
     /// Finds the first record of a range, or the last one if `reverse`. As in InnoDB, a record that this
     /// transaction has deleted still counts.
     fn find_neighbor(&self, (start, end): (&Key, &Key), reverse: bool) -> Result<Neighbor, StoreError> {
-        let request = ScanRequest { start, end: Some(end), reverse, limit: 1, view: ReadView::Newest };
+        let request = ScanRequest {
+            start,
+            end: Some(end),
+            reverse,
+            limit: 1,
+            view: ReadView::Newest,
+            has_tombstones: false,
+        };
         let mut found = self.engine.read_range(self.read_context(), request, &mut ReadAhead::default())?;
         let committed =
             found.rows.pop().and_then(|(key, version)| Some((Key::copy_from_slice(&key), version.value?)));

@@ -5,15 +5,16 @@
 //! or sealing it, the child's transaction therefore moves its read check to the new version. If the storage
 //! nodes reject the commit because of such an update, the transaction is proposed again. The same holds for an
 //! update that the read checks of undecided children have blocked.
+//!
+//! A storage node also rejects a seal or a read range if it lacks the details of an unseen commit. Such a
+//! transaction waits for those commits, and is proposed again unless one of them has doomed it.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use foldhash::HashSet;
-use node_core::ids::{Height, Key, KeyMap, KeyVersion};
-use node_core::locked_keys::LockedKey;
+use node_core::ids::{Height, Key, KeyVersion, StreamPosition, TxnId, VersionVector};
 use node_core::locks::LockMode;
-use node_core::txn::BULK_BYTES_MIN;
 use node_locks::runtime;
 use node_store_api::row_store::{ReadMode, StoreError, StoreTxn};
 
@@ -39,7 +40,6 @@ pub(super) struct ParentRowLocks {
 /// A copy of the transaction state that building a proposal consumes.
 pub(super) struct CommitRetryState {
     write_set: WriteSet,
-    locked: KeyMap<LockedKey>,
     parent_updates: u64,
 }
 
@@ -57,13 +57,13 @@ impl EngineTxn {
         self.acquire(key, LockMode::Shared, self.options.lock_wait)?;
         // The transaction does not depend on the row yet, so a concurrent change only needs another read.
         let version = loop {
-            self.notified_heights.remove(key);
+            self.notified_versions.remove(key);
             let version = self.read_newest(key)?;
             if let Some(version) = &version {
                 self.wait_until_applied(version.ver.txn)?;
             }
             let height = version.as_ref().map_or(Height(0), |version| version.ver.height);
-            if self.notified_heights.get(key).is_none_or(|notified| *notified <= height) {
+            if self.notified_versions.get(key).is_none_or(|notified| notified.height <= height) {
                 break version;
             }
         };
@@ -95,33 +95,46 @@ impl EngineTxn {
         }
     }
 
-    /// Copies the state for another proposal, if the transaction references or updates a parent row. A large
-    /// transaction is not copied, because the copy would exceed the memory that was reserved for it.
+    /// Returns whether a storage node can reject the transaction without a conflict.
+    fn depends_on_unseen_commits(&self) -> bool {
+        !self.seals.is_empty() || self.gap_lock_count > 0 && self.has_cluster_gap_locks()
+    }
+
+    /// Copies the state for another proposal, if a rejection need not be final.
     pub(super) fn save_for_retry(&self) -> Option<CommitRetryState> {
         let has_parents = !self.parents.keys.is_empty() || self.parents.update_retries > 0;
-        (has_parents && self.write_set.bytes() < BULK_BYTES_MIN).then(|| CommitRetryState {
+        (has_parents || self.depends_on_unseen_commits()).then(|| CommitRetryState {
             write_set: self.write_set.clone(),
-            locked: self.locked.clone(),
             parent_updates: self.parents.updates,
         })
     }
 
-    /// Restores a rejected transaction, and returns whether to propose it again. That is the case if this
-    /// or another transaction has updated a parent row, until the lock wait timeout expires. Fails if a commit
-    /// has doomed the transaction.
-    pub(super) fn prepare_retry(&mut self, saved: CommitRetryState) -> Result<bool, StoreError> {
-        (self.write_set, self.locked) = (saved.write_set, saved.locked);
+    /// Restores a rejected transaction, and returns whether to propose it again, which it may be until the lock
+    /// wait timeout expires. Fails if a commit has doomed the transaction.
+    pub(super) fn prepare_retry(
+        &mut self,
+        saved: CommitRetryState,
+        deps: &VersionVector,
+    ) -> Result<bool, StoreError> {
+        self.write_set = saved.write_set;
         let rejected = *self.parents.first_rejection.get_or_insert_with(runtime::now);
         if runtime::elapsed(rejected) >= self.options.lock_wait || self.options.killed.load(Ordering::Relaxed)
         {
             return Ok(false);
         }
-        self.ensure_active()?;
+        self.ensure_no_conflict()?;
         // The commit that caused the rejection may not have reached this instance yet.
         if self.parents.updates == saved.parent_updates && self.volume.barrier(&self.options.killed).is_ok() {
-            self.ensure_active()?;
+            self.ensure_no_conflict()?;
         }
-        if self.parents.updates > saved.parent_updates {
+        // Unless another writer has made progress, the next proposal would only be rejected again.
+        let applied = self.engine.snapshots.latest_vector();
+        let has_new_commits = applied.iter().any(|(writer_slot, StreamPosition { epoch, seq })| {
+            let txn = TxnId { writer_slot, epoch, seq };
+            !deps.sees(txn) && self.engine.other_writer(txn).is_some()
+        });
+        if self.parents.updates > saved.parent_updates || self.depends_on_unseen_commits() && has_new_commits
+        {
             return Ok(true);
         }
         let retries = self.parents.update_retries;

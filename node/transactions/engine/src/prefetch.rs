@@ -1,9 +1,9 @@
-//! Fetches the uncached rows of an index scan or an IN list together.
+//! Fetches the uncached rows of an index scan or an IN list in one request.
 
 use std::sync::atomic::Ordering;
 
 use node_core::cache::CacheGap;
-use node_core::wire::BlockRequest;
+use node_core::wire::{BlockRange, BlockRequest};
 use node_store_api::row_store::{Key, StoreError};
 
 use crate::Engine;
@@ -25,28 +25,33 @@ impl Engine {
             return Ok(());
         }
         // As in `fetch`, no snapshot that uses the rows is older than this one.
-        let from = self.snapshots.low_water_mark();
+        let mut request =
+            BlockRequest { from: (*self.snapshots.low_water_mark()).clone(), ..BlockRequest::default() };
+        let mut ids = Vec::new();
         let mut cache = self.cache.write();
-        let begin = |(gap, bytes_max): (CacheGap, u32)| {
-            let (id, at_least) = cache.begin_fetch(gap.clone(), false)?;
-            let (start, end, from) = (gap.start, gap.end, (*from).clone());
-            Some((
-                id,
-                BlockRequest { id: 0, start, end, reverse: false, bytes_max, from, newest: false, at_least },
-            ))
-        };
-        let (ids, requests): (Vec<_>, Vec<_>) = ranges.into_iter().filter_map(begin).unzip();
+        for (gap, bytes_max) in ranges {
+            let Some((id, at_least)) = cache.begin_fetch(gap.clone(), false) else { continue };
+            if ids.is_empty() {
+                (request.start, request.end, request.bytes_max) = (gap.start, gap.end, bytes_max);
+                request.at_least = at_least;
+            } else {
+                request.more.push(BlockRange { start: gap.start, end: gap.end, bytes_max });
+            }
+            ids.push(id);
+        }
         drop(cache);
+        if ids.is_empty() {
+            return Ok(());
+        }
         self.fetch_count.fetch_add(1, Ordering::Relaxed);
-        let installed = io.volume.read_blocks(requests).and_then(|blocks| {
+        let installed = io.volume.read_blocks(request).and_then(|blocks| {
             ids.iter()
                 .zip(blocks)
                 .try_for_each(|(id, block)| self.install_block(*id, block, &mut |_| {}).map(drop))
         });
-        if installed.is_err() {
-            let mut cache = self.cache.write();
-            ids.into_iter().for_each(|id| cache.abandon_fetch(id));
-        }
+        // The keys of the ranges without a block are fetched when they are read.
+        let mut cache = self.cache.write();
+        ids.into_iter().for_each(|id| cache.abandon_fetch(id));
         installed
     }
 

@@ -73,6 +73,6 @@ impl EngineTxn {
             true => self.volume.read_index(&self.options.killed)?,
             false => self.volume.barrier(&self.options.killed)?,
         }
-        self.ensure_active()
+        self.ensure_no_conflict()
     }
 }

@@ -39,6 +39,8 @@ pub(super) struct ScanRequest<'a> {
     pub(super) reverse: bool,
     pub(super) limit: usize,
     pub(super) view: ReadView<'a>,
+    /// Whether deleted rows are returned too.
+    pub(super) has_tombstones: bool,
 }
 
 /// What a statement's scans have read so far, which determines how far they read ahead.
@@ -49,7 +51,7 @@ pub(super) struct ReadAhead {
     used_bytes: usize,
 }
 
-/// The rows that a scan found, excluding deleted ones.
+/// The rows that a scan found.
 pub(super) struct ScanResult {
     pub(super) rows: Vec<(Key, RowVersion)>,
     /// Whether the scan reached the end of its range.
@@ -77,16 +79,16 @@ impl ScanCursor<'_> {
         let mut last = None;
         let ended = cache.scan(start, end.as_deref(), request.reverse, request.view, &mut |key, version| {
             visits += 1;
-            if version.value.is_some() {
-                rows.push((key.clone(), version.clone()));
+            let is_returned = version.value.is_some() || request.has_tombstones;
+            if rows.len() + usize::from(is_returned) >= full || visits >= BATCH_VISITS {
+                last = Some(key.clone());
+            }
+            if is_returned {
+                rows.push((key, version));
             } else if matches!(request.view, ReadView::Newest) {
                 deletions.advance(version.ver.txn.writer_slot, version.ver.txn.position());
             }
-            if rows.len() < full && visits < BATCH_VISITS {
-                return true;
-            }
-            last = Some(key.clone());
-            false
+            last.is_none()
         });
         match (&ended, last) {
             (CacheScanOutcome::Stopped, Some(key)) if request.reverse => *end = Some(key),
@@ -108,7 +110,7 @@ impl Engine {
         view: ReadView<'_>,
     ) -> Result<Option<RowVersion>, StoreError> {
         let lookup = |cache: &Cache| match cache.get(key, view) {
-            CacheLookup::Hit(version) => Ok(version.cloned()),
+            CacheLookup::Hit(version) => Ok(version),
             CacheLookup::Miss(gap) => Err(gap),
         };
         let mut waited = false;
@@ -130,7 +132,7 @@ impl Engine {
         }
     }
 
-    /// Returns the non-deleted rows of a key range, up to the request's limit.
+    /// Returns the rows of a key range, up to the request's limit.
     pub(super) fn read_range(
         &self,
         io: ReadContext<'_>,

@@ -95,7 +95,7 @@ impl Engine {
             let mut left = BATCH_BLOCKS;
             let finished =
                 self.cache.read().for_each_block(&start, range.end.as_deref(), &mut |first, more| {
-                    blocks.extend(first.map(|key| (key.clone(), rows)));
+                    blocks.extend((more > 0).then(|| (first.max(&start).clone(), rows)));
                     rows += more as u64;
                     left -= 1;
                     left > 0
@@ -122,7 +122,7 @@ impl Engine {
             let mut left = row - before + 1;
             let mut found = first.clone();
             cache.scan(first, None, false, ReadView::Newest, &mut |key, _| {
-                found = key.clone();
+                found = key;
                 left -= 1;
                 left > 0
             });

@@ -8,6 +8,7 @@ use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
 use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
+    WriteConflict,
 };
 
 use super::Engine;
@@ -52,6 +53,10 @@ impl RowStore for EngineStore {
 
     fn open_transactions_in_cluster(&self) -> Vec<OpenTransaction> {
         self.engine.list_cluster_transactions()
+    }
+
+    fn conflicts(&self, after: u64) -> Vec<WriteConflict> {
+        self.engine.conflicts(after)
     }
 
     fn is_writable(&self) -> bool {

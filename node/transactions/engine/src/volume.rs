@@ -16,13 +16,9 @@ pub use node_core::instance::CommitError;
 
 /// The engine's interface to the volume. Every method except `is_lease_valid` may block.
 pub trait Volume: Send + Sync + 'static {
-    /// Reads a block (a contiguous range of rows) from a storage node. The response covers at least one row,
-    /// however large.
-    fn read_block(&self, request: BlockRequest) -> Result<RowBlock, StoreError>;
-    /// Reads several blocks. An implementation should send all requests before it waits for the first response.
-    fn read_blocks(&self, requests: Vec<BlockRequest>) -> Result<Vec<RowBlock>, StoreError> {
-        requests.into_iter().map(|request| self.read_block(request)).collect()
-    }
+    /// Reads blocks (contiguous ranges of rows) from a storage node, for the first of the request's ranges and
+    /// possibly for the following ones. Each block covers at least one row, however large.
+    fn read_blocks(&self, request: BlockRequest) -> Result<Vec<RowBlock>, StoreError>;
     /// Proposes a transaction and waits for its outcome. When this returns `Ok`, `Engine::apply` has already
     /// been called with the transaction. The proposal must contain at least one write.
     fn commit(&self, proposal: Proposal) -> Result<TxnId, CommitError>;

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use node_core::ids::Key;
+use node_core::txn::Write;
 use node_store_api::keys::is_row_key;
 use node_store_api::row_store::Savepoint;
 
@@ -20,6 +21,8 @@ pub(super) struct WriteSet {
     key_bytes: usize,
     /// The number of entries in `undo` that belong to rows rather than index entries.
     row_changes: u64,
+    /// The writes of [`node_store_api::row_store::StoreTxn::load`], which only the commit reads.
+    pub(super) loaded: Vec<Write>,
 }
 
 impl WriteSet {
@@ -64,6 +67,9 @@ impl WriteSet {
     pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
+    pub(super) fn has_changes(&self) -> bool {
+        !self.rows.is_empty() || !self.loaded.is_empty()
+    }
     /// Returns the keys whose uncommitted value a later write has replaced or deleted, possibly several times each.
     pub(super) fn overwritten_keys(&self) -> impl Iterator<Item = &Key> {
         self.undo.iter().filter(|(_, before)| matches!(before, Some(Some(_)))).map(|(key, _)| key)
@@ -94,7 +100,12 @@ impl WriteSet {
     pub(super) fn take(&mut self) -> BTreeMap<Key, Option<Bytes>> {
         self.undo.clear();
         (self.bytes, self.key_bytes, self.row_changes) = (0, 0, 0);
+        self.loaded = Vec::new();
         std::mem::take(&mut self.rows)
+    }
+    pub(super) fn take_with_loaded(&mut self) -> (BTreeMap<Key, Option<Bytes>>, Vec<Write>) {
+        let loaded = std::mem::take(&mut self.loaded);
+        (self.take(), loaded)
     }
 }
 

@@ -9,8 +9,8 @@ use node_tables::encoding::{IndexEntry, decode_row, index_entries};
 use crate::change::indexes_only_in;
 use crate::{CatalogSession, RowBatches};
 
-/// The size of the sort buffer for the entries of a new index, which grows while memory is available. They are written
-/// in key order, because random order would thrash the block cache.
+/// The size of the sort buffer for the entries of a new index, which grows while memory is available. A storage node
+/// writes a large, sorted commit directly as a file (RFC 28).
 const SORT_BUFFER_BYTES_MIN: usize = 8 << 20;
 const SORT_BUFFER_BYTES_MAX: usize = 128 << 20;
 
@@ -23,7 +23,7 @@ impl CatalogSession<'_> {
     /// Sorts and writes the entries for one chunk of the table at a time.
     fn build_index(&self, table: &TableDef, index: &IndexDef) -> SqlResult<()> {
         let mut position = RowBatches::of_table(table.id);
-        let mut has_more = true;
+        let (mut has_more, mut is_first_chunk) = (true, true);
         while has_more {
             let mut entries = Vec::new();
             let (mut bytes, mut memory) = (0, MemoryReservation::default());
@@ -36,38 +36,85 @@ impl CatalogSession<'_> {
                 has_more = rows.is_some();
                 for (key, row) in rows.into_iter().flatten() {
                     for entry in index_entries(table, index, &decode_row(table, &row)?, &key) {
-                        bytes += entry.key.len() + key.len() + std::mem::size_of::<(IndexEntry, Key)>();
+                        bytes += entry_bytes(&entry, &key);
                         // A clone of the key would keep its whole cache block in memory.
                         entries.push((entry, Key::copy_from_slice(&key)));
                     }
                 }
             }
             entries.sort_unstable_by(|(one, _), (other, _)| one.key.cmp(&other.key));
-            for batch in entries.chunks(self.limits.batch_keys) {
-                self.check_not_killed()?;
-                self.transaction(|txn| self.write_index_entries(txn, table, index, batch))?;
+            if let Some(pair) =
+                entries.windows(2).find(|pair| pair[0].0.key == pair[1].0.key && pair[0].1 != pair[1].1)
+            {
+                return self.transaction(|txn| Err(duplicate_error(txn, table, index, &pair[1].1)?));
             }
+            // A row can have the same entry twice in a multi-valued index.
+            entries.dedup_by(|(one, _), (other, _)| one.key == other.key);
+            if !std::mem::take(&mut is_first_chunk) {
+                self.check_unique_among_earlier_chunks(table, index, &entries)?;
+            }
+            self.load_entries(&entries)?;
         }
         Ok(())
     }
 
-    fn write_index_entries(
+    fn check_unique_among_earlier_chunks(
         &self,
-        txn: &mut dyn StoreTxn,
         table: &TableDef,
         index: &IndexDef,
         entries: &[(IndexEntry, Key)],
     ) -> SqlResult<()> {
-        for (entry, key) in entries {
-            if entry.unique && txn.lock(&entry.key, self.wait)?.is_some_and(|other| other != *key) {
-                let row = txn.get(key, ReadMode::Latest)?;
-                let row = row.ok_or_else(|| {
-                    SqlError::internal("an index entry refers to a row that does not exist")
-                })?;
-                return Err(duplicate_entry(table, index, &decode_row(table, &row)?));
+        for batch in entries.chunks(self.limits.batch_keys) {
+            self.check_not_killed()?;
+            let unique = || batch.iter().filter(|(entry, _)| entry.unique);
+            if unique().next().is_none() {
+                continue;
             }
-            txn.put(entry.key.clone(), key.clone())?;
+            self.transaction(|txn| {
+                txn.prefetch(&mut unique().map(|(entry, _)| &entry.key))?;
+                for (entry, row_key) in unique() {
+                    if txn.get(&entry.key, ReadMode::Latest)?.is_some() {
+                        return Err(duplicate_error(txn, table, index, row_key)?);
+                    }
+                }
+                Ok(())
+            })?;
         }
         Ok(())
     }
+
+    /// Commits sorted entries in as few transactions as the limits allow.
+    fn load_entries(&self, mut entries: &[(IndexEntry, Key)]) -> SqlResult<()> {
+        while !entries.is_empty() {
+            self.check_not_killed()?;
+            let mut bytes = 0;
+            let is_full = |(entry, row_key): &(IndexEntry, Key)| {
+                bytes += entry.key.len() + row_key.len();
+                bytes >= self.limits.index_load_bytes
+            };
+            let (batch, rest) =
+                entries.split_at(entries.iter().position(is_full).map_or(entries.len(), |last| last + 1));
+            self.transaction(|txn| {
+                Ok(txn.load(&mut batch.iter().map(|(entry, row_key)| (entry.key.clone(), row_key.clone())))?)
+            })?;
+            entries = rest;
+        }
+        Ok(())
+    }
+}
+
+fn entry_bytes(entry: &IndexEntry, row_key: &Key) -> usize {
+    entry.key.len() + row_key.len() + size_of::<(IndexEntry, Key)>()
+}
+
+/// Returns the error for a row whose value in a unique index is not unique.
+fn duplicate_error(
+    txn: &mut dyn StoreTxn,
+    table: &TableDef,
+    index: &IndexDef,
+    row_key: &Key,
+) -> SqlResult<SqlError> {
+    let row = txn.get(row_key, ReadMode::Latest)?;
+    let row = row.ok_or_else(|| SqlError::internal("an index entry refers to a row that does not exist"))?;
+    Ok(duplicate_entry(table, index, &decode_row(table, &row)?))
 }

@@ -35,13 +35,15 @@ pub trait SessionLocks {
 pub struct BatchLimits {
     /// Number of keys read, deleted or written per transaction.
     pub batch_keys: usize,
+    /// Size of the sorted entries of a new index that one transaction writes.
+    pub index_load_bytes: usize,
     /// A dropped table or index with this many keys becomes a dead range.
     pub dead_range_keys_min: usize,
 }
 
 impl Default for BatchLimits {
     fn default() -> Self {
-        Self { batch_keys: 2_000, dead_range_keys_min: 1_000 }
+        Self { batch_keys: 2_000, index_load_bytes: 32 << 20, dead_range_keys_min: 1_000 }
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use node_binlog::{Change, Origin};
@@ -26,6 +26,8 @@ pub enum StoreError {
     Conflict {
         /// A description of the conflict, for logging.
         detail: String,
+        /// The number of the [`WriteConflict`] that has the cause, if it was logged.
+        number: Option<u64>,
     },
     /// Row locks form a cycle. Error 1213; the whole transaction has been rolled back.
     #[error("deadlock among row locks")]
@@ -83,6 +85,54 @@ pub enum StoreError {
         /// A human-readable explanation.
         reason: String,
     },
+}
+
+impl StoreError {
+    /// Returns a conflict without a logged cause.
+    pub fn conflict(detail: impl Into<String>) -> Self {
+        Self::Conflict { detail: detail.into(), number: None }
+    }
+}
+
+/// What a transaction had in common with the commit of another instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConflictKind {
+    /// The other transaction has changed a row or an index entry that this one had locked.
+    Row,
+    /// It has written into a range that this one had locked.
+    Range,
+    /// It has added a reference to a row that this one removed.
+    Reference,
+    /// It has changed a table definition, or another row of the catalog, on which this one depended.
+    Definition,
+}
+
+impl ConflictKind {
+    /// Returns the name that users see.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Row => "row",
+            Self::Range => "range",
+            Self::Reference => "reference",
+            Self::Definition => "definition",
+        }
+    }
+}
+
+/// A transaction of this instance that lost a conflict with another instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteConflict {
+    /// Sequence number of the conflict, starting at 1.
+    pub number: u64,
+    pub at: SystemTime,
+    /// The connection ID of the transaction's session.
+    pub connection: u64,
+    /// Whether the transaction was a single statement, which is retried automatically.
+    pub single_statement: bool,
+    pub kind: ConflictKind,
+    pub key: Key,
+    /// The ordinal of the other instance, if it is known.
+    pub winner: Option<u16>,
 }
 
 /// Added to a table ID to select its hidden row number counter instead of its AUTO_INCREMENT counter.
@@ -308,6 +358,10 @@ pub trait RowStore: Send + Sync + 'static {
     fn open_transactions_in_cluster(&self) -> Vec<OpenTransaction> {
         self.open_transactions()
     }
+    /// Returns the recent conflicts with a number above `after`.
+    fn conflicts(&self, _after: u64) -> Vec<WriteConflict> {
+        Vec::new()
+    }
     /// Returns whether this instance may write (the inverse of `@@innodb_read_only`).
     fn is_writable(&self) -> bool;
     /// Returns whether transactions can be SERIALIZABLE. In multi-master mode they cannot while the cluster
@@ -511,6 +565,20 @@ pub trait StoreTxn: Send {
     fn put_index_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
         self.put(key, row)
     }
+    /// Writes sorted keys that have never existed, and that no other transaction can read or write, such as the entries
+    /// of a new index. They are not locked, and neither later reads nor a savepoint's rollback see them.
+    fn load(&mut self, entries: &mut dyn Iterator<Item = (Key, Bytes)>) -> Result<(), StoreError> {
+        for (key, value) in entries {
+            self.put(key, value)?;
+        }
+        Ok(())
+    }
+    /// Raises the key's value to at least `value` when the transaction commits. The key is locked only from then on,
+    /// so it blocks no other open transaction. A savepoint's rollback does not undo this.
+    fn raise_at_commit(&mut self, key: Key, value: Bytes) -> Result<(), StoreError> {
+        let old = self.get(&key, ReadMode::Update)?;
+        self.put(key, old.unwrap_or_default().max(value))
+    }
     /// Deletes a key, locking it as [`StoreTxn::put`] does. An over-long key cannot exist and is ignored.
     fn delete(&mut self, key: Key) -> Result<(), StoreError>;
     /// Makes the commit fail if the key changes from the version that the transaction read (or the latest
@@ -538,11 +606,13 @@ pub trait StoreTxn: Send {
     /// Declares that the transaction updates a foreign key's parent row and keeps its referenced key. The
     /// commit is then retried if inserts of child rows on other instances block it.
     fn note_parent_update(&mut self) {}
-    /// Protects the deletion or key change of a foreign key's parent row against concurrent child rows. Call
-    /// it before searching for referencing rows. The commit then fails if a transaction on another instance,
-    /// not yet visible here, has committed with a [`StoreTxn::lock_parent`] on the parent row. With a
+    /// Protects the change of a key against concurrent transactions that depend on it. The commit then fails if a
+    /// transaction on another instance, not yet visible here, has committed with a read check on the key. With a
     /// single writer, local locks are sufficient.
-    fn seal(&mut self, _key: &Key) -> Result<(), StoreError> {
+    ///
+    /// For the parent row of a foreign key, call this before searching for its children, and pass the range that
+    /// will be searched. Without `children`, every large commit of another instance counts as dependent.
+    fn seal(&mut self, _key: &Key, _children: Option<KeyRange>) -> Result<(), StoreError> {
         Ok(())
     }
     /// Extends an exclusive row lock, which is local to this instance, to other instances. If the transaction
@@ -589,7 +659,8 @@ pub trait StoreTxn: Send {
 impl From<StoreError> for SqlError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::Conflict { .. } | StoreError::Deadlock => Self::deadlock(),
+            StoreError::Conflict { number, .. } => Self { conflict_number: number, ..Self::deadlock() },
+            StoreError::Deadlock => Self::deadlock(),
             StoreError::LockTimeout => Self::lock_timeout(),
             StoreError::ReadOnly => Self::read_only_server(),
             StoreError::Killed => Self::interrupted(),

@@ -7,8 +7,14 @@ use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::read_ranges::{ReadRanges, is_phantom_for};
 use crate::txn::{SharedTxn, Txn};
 
-/// A vote on a small transaction reads at most this many bytes of transaction records from the row store. A
-/// large transaction's `deps` are as old as its upload, so its vote may read as much as its payload's size.
+/// Returns whether the transaction is large, and its keys are not loaded.
+fn is_summary(txn: &Txn) -> bool {
+    txn.bulk.is_some() && txn.writes.is_empty()
+}
+
+/// A vote on a small transaction reads at most this many bytes of transaction records from the row store, and as
+/// many of bulk payloads. A large transaction's `deps` are as old as its upload, so its vote may read as much as
+/// its own payload's size.
 const RECORDS_BYTES_MAX: u64 = 4 << 20;
 
 impl Acceptor {
@@ -18,9 +24,9 @@ impl Acceptor {
         if !conflict_detection::seals_any_key(txn) || is_injected(InjectedBug::SealIgnored) {
             return false;
         }
-        let orphan = |child: &SharedTxn| conflict_detection::breaks_seal(child, txn);
-        self.has_unapplied_commit(orphan)
-            || rows.applied_since(&txn.deps).is_none_or(|recent| recent.iter().any(orphan))
+        // A summary does not include the read checks.
+        let orphan = |child: &SharedTxn| is_summary(child) || conflict_detection::breaks_seal(child, txn);
+        self.has_unseen_commit(txn, orphan, rows)
     }
 
     /// Returns whether a committed transaction that `txn` has not seen may have written into one of the read
@@ -29,10 +35,29 @@ impl Acceptor {
         if ReadRanges::of(&txn.checks).is_empty() || is_injected(InjectedBug::RangeIgnoresCommits) {
             return false;
         }
-        let phantom = |writer: &SharedTxn| is_phantom_for(writer, txn);
-        let bytes_max = txn.bulk.as_ref().map_or(0, |bulk| bulk.bytes).max(RECORDS_BYTES_MAX);
-        self.has_unapplied_commit(phantom)
-            || rows.records_since(&txn.deps, bytes_max).is_none_or(|recent| recent.iter().any(phantom))
+        self.has_unseen_commit(txn, |writer| is_phantom_for(writer, txn), rows)
+    }
+
+    /// Returns whether `condition` may hold for a commit that `txn` has not seen. If it holds for the summary of a
+    /// large commit, the commit's keys decide.
+    fn has_unseen_commit(
+        &self,
+        txn: &Txn,
+        condition: impl Fn(&SharedTxn) -> bool,
+        rows: &mut dyn AcceptorRowReader,
+    ) -> bool {
+        if self.has_unapplied_commit(|other| !txn.deps.sees(other.id) && condition(other)) {
+            return true;
+        }
+        let mut bytes_left = txn.bulk.as_ref().map_or(0, |bulk| bulk.bytes).max(RECORDS_BYTES_MAX);
+        let Some(recent) = rows.records_since(&txn.deps, bytes_left) else { return true };
+        recent.iter().filter(|other| condition(other)).any(|other| match &other.bulk {
+            Some(bulk) if is_summary(other) && bulk.bytes <= bytes_left => {
+                bytes_left -= bulk.bytes;
+                rows.load_large_txn(other).is_none_or(|loaded| condition(&loaded))
+            }
+            _ => true,
+        })
     }
 
     /// Returns whether `condition` holds for a committed transaction that is not in the row store yet.

@@ -67,11 +67,7 @@ impl Cache {
             block.purge(oldest);
             self.add(start.clone(), block);
             self.merge_with_next(&start);
-            if let Some(before) =
-                self.blocks.range::<Key, _>(..&start).next_back().map(|(key, _)| key.clone())
-            {
-                self.merge_with_next(&before);
-            }
+            self.merge_with_previous(&start);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::ids::{Epoch, KeyVersion, Seq, StreamPosition, TxnId, WriterSlot};
+use crate::ids::{Epoch, Seq, StreamPosition, TxnId, WriterSlot};
 use crate::txn::{Txn, Write};
 use crate::wire::RowVersions;
 
@@ -84,7 +84,7 @@ impl ReferenceModel {
                 found.truncate(rows);
             }
         }
-        wire::RowBlock { id: 0, start, end, rows: found, at, purged: false }
+        wire::RowBlock { id: 0, start, end, rows: found.into_iter().collect(), at, purged: false }
     }
 }
 
@@ -103,9 +103,10 @@ enum CacheOp {
 }
 
 fn step() -> impl Strategy<Value = CacheOp> {
-    let keys = proptest::collection::vec(0u16..60, 1..5);
+    let keys = prop_oneof![9 => Just(5usize), 1 => Just(50)]
+        .prop_flat_map(|count| proptest::collection::vec(0u16..60, 1..count));
     prop_oneof![
-        6 => (0u16..2, keys, proptest::bool::weighted(0.2), 0usize..300)
+        6 => (0u16..2, keys, proptest::bool::weighted(0.2), prop_oneof![12 => 0usize..300, 2 => 3_000usize..9_000, 1 => Just(17_000)])
             .prop_map(|(writer_slot, keys, delete, size)| CacheOp::Commit { writer_slot, keys, delete, size }),
         5 => (1usize..4).prop_map(CacheOp::Feed),
         5 => (0u16..60, any::<bool>()).prop_map(|(at, reverse)| CacheOp::Fetch { at, reverse }),
@@ -211,7 +212,7 @@ impl CacheHarness {
             let mut observed = Vec::new();
             let ended =
                 self.cache.scan(&start, Some(&end), reverse, ReadView::Snapshot(snapshot), &mut |k, v| {
-                    observed.push((k.clone(), v.clone()));
+                    observed.push((k, v));
                     true
                 });
             let mut expected: Vec<(Key, RowVersion)> = Vec::new();
@@ -242,14 +243,14 @@ impl CacheHarness {
             if let CacheLookup::Hit(observed) = self.cache.get(&key, ReadView::Newest) {
                 // The cache's newest version must be a committed one, and no older than the applied position.
                 let floor = self.model.at(&key, &applied).map(|version| version.ver.height);
-                assert!(observed.map(|version| version.ver.height) >= floor);
+                assert!(observed.as_ref().map(|version| version.ver.height) >= floor);
                 if let Some(version) = observed {
-                    assert_eq!(self.model.rows[&key][version.ver.height.0 as usize - 1], *version);
+                    assert_eq!(self.model.rows[&key][version.ver.height.0 as usize - 1], version);
                 }
             }
             for snapshot in self.horizon().newest_first() {
                 if let CacheLookup::Hit(observed) = self.cache.get(&key, ReadView::Snapshot(snapshot)) {
-                    assert_eq!(observed, self.model.at(&key, snapshot));
+                    assert_eq!(observed.as_ref(), self.model.at(&key, snapshot));
                 }
             }
         }
@@ -259,8 +260,11 @@ impl CacheHarness {
         for (start, block) in &self.cache.blocks {
             assert!(border.is_some_and(|border| border <= start), "blocks overlap");
             assert!(block.end.as_ref().is_none_or(|end| start < end), "a block covers nothing");
-            assert!(block.rows.is_sorted_by(|a, b| a.key < b.key));
-            assert_eq!(block.bytes(), block.recompute_bytes());
+            let keys: Vec<Key> = block.rows.iter().map(|row| row.key().to_bytes()).collect();
+            assert!(
+                keys.is_sorted_by(|a, b| a < b) && keys.iter().all(|key| key >= start && block.covers(key))
+            );
+            block.assert_accounting();
             bytes += block.bytes();
             border = block.end.as_ref();
         }
@@ -291,9 +295,32 @@ fn ascending_inserts_fill_blocks_and_split_them() {
     }
     world.check();
     let stats = world.cache.stats();
-    assert_eq!(world.cache.blocks.values().map(|block| block.rows.len()).sum::<usize>(), 3000);
+    assert_eq!(world.cache.blocks.values().map(CachedBlock::len).sum::<usize>(), 3000);
     assert!((12..=30).contains(&stats.blocks), "{stats:?}");
-    assert!(world.cache.blocks.values().all(|block| block.rows.len() <= block::MAX_ROWS));
+    assert!(world.cache.blocks.values().all(|block| block.len() <= block::MAX_ROWS));
+}
+
+/// The entries are those of an INT index on a table with a BIGINT key, in the order of a load.
+#[test]
+fn index_entry_takes_less_than_fifty_bytes_whether_it_was_fetched_or_written() {
+    const ENTRIES: u64 = 20_000;
+    let column = |value: u64| [&[1][..], &(value | 1 << 63).to_be_bytes()].concat();
+    let mut written = purging_harness();
+    for ids in (0..ENTRIES).collect::<Vec<_>>().chunks(100) {
+        let entry = |id: &u64| {
+            let key = [vec![0, 0, 0, 9, 0, 2], column(id * 7_919 % 500), column(*id)].concat();
+            (key.into(), Some([vec![0, 0, 0, 9, 0, 1], column(*id)].concat().into()))
+        };
+        written.model.commit(0, ids.iter().map(entry).collect());
+        written.step(CacheOp::Feed(1));
+    }
+    let written_bytes = written.cache.stats().bytes as u64 / ENTRIES;
+    written.step(CacheOp::Reset);
+    written.fetch(0, false);
+    written.step(CacheOp::Respond { ahead: 0, rows: usize::MAX });
+    let fetched_bytes = written.cache.stats().bytes as u64 / ENTRIES;
+    assert_eq!(written.visits(ReadView::Newest) as u64, ENTRIES);
+    assert!(fetched_bytes <= 25 && written_bytes < 50, "{fetched_bytes} and {written_bytes}");
 }
 
 #[test]
@@ -309,7 +336,7 @@ fn hot_row_keeps_only_versions_visible_to_snapshots() {
         world.step(CacheOp::Feed(1));
     }
     world.check();
-    let versions = world.cache.block_at(&key(1)).and_then(|(_, block)| block.row(&key(1)));
+    let versions = world.cache.block_at(&key(1)).and_then(|(_, block)| block.rows.find(&key(1)).unpacked);
     assert!(versions.expect("the row is cached").versions.len() <= 6);
     assert!(world.cache.stats().bytes < 20_000, "{:?}", world.cache.stats());
 }
@@ -332,14 +359,10 @@ fn response_that_does_not_match_its_fetch_is_rejected() {
     old.at = VersionVector::new();
     let mut elsewhere = good.clone();
     elsewhere.start = key(2);
-    elsewhere.rows.remove(0);
-    let mut unsorted = good.clone();
-    unsorted.rows.reverse();
+    elsewhere.rows = good.rows.to_vec().into_iter().skip(1).collect();
     let mut beyond = good.clone();
     beyond.end = Some(key(3));
-    let mut empty_chain = good.clone();
-    empty_chain.rows[0].versions.clear();
-    for bad in [old, elsewhere, unsorted, beyond, empty_chain] {
+    for bad in [old, elsewhere, beyond] {
         let id = ask(&mut world.cache);
         assert!(world.cache.install(id, bad, &ActiveSnapshots::default()).is_err());
     }
@@ -402,7 +425,8 @@ impl CacheHarness {
             self.cache.purge(&oldest);
         }
         let blocks = || self.cache.blocks.values();
-        assert_eq!(blocks().map(CachedBlock::recompute_bytes).sum::<usize>(), self.cache.stats.bytes);
+        blocks().for_each(CachedBlock::assert_accounting);
+        assert_eq!(blocks().map(CachedBlock::bytes).sum::<usize>(), self.cache.stats.bytes);
     }
     /// Returns how many rows a full scan visits.
     fn visits(&self, view: ReadView<'_>) -> usize {

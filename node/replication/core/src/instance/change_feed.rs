@@ -14,6 +14,14 @@ pub(super) fn advance_past(position: &mut VersionVector, items: &[ChangeFeedItem
 impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub(super) fn apply(&mut self, items: Vec<ChangeFeedItem>, out: &mut Vec<InstanceAction<A>>) {
         advance_past(&mut self.applied, &items);
+        // The engine takes a commit in its writer slot for its own, so it must be fenced before it sees a successor's.
+        if self
+            .writer_state
+            .held_stream()
+            .is_some_and(|own| self.applied.get(own.writer_slot).epoch > own.epoch)
+        {
+            self.lose_writer_slot("another instance has written in its place", out);
+        }
         match out.last_mut() {
             Some(InstanceAction::Apply(before)) => before.extend(items),
             _ => out.push(InstanceAction::Apply(items)),
@@ -23,11 +31,6 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     /// Applies items from the feed or from another instance, none of which is applied yet.
     pub(super) fn apply_new_items(&mut self, items: Vec<ChangeFeedItem>, out: &mut Vec<InstanceAction<A>>) {
         let own = self.own_writer_slot();
-        for item in &items {
-            if let ChangeFeedItem::Commit(txn) = item {
-                self.direct.mark_unreported(txn.id.writer_slot);
-            }
-        }
         self.decisions.on_feed(&items, own);
         self.recent_commits.on_feed(&items, own);
         self.apply(items, out);
@@ -56,6 +59,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         for item in &items {
             let ChangeFeedItem::Commit(txn) = item else { continue };
             self.applied_unreported = true;
+            self.direct.mark_unreported(txn.id.writer_slot);
             if !self.direct_commits.is_waiting(txn.id) {
                 self.unconfirm_writer(txn.id.writer_slot);
             }

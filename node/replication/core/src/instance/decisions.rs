@@ -101,7 +101,7 @@ impl DecisionOutbox {
         txns.dedup();
         txns
     }
-    /// Queues the decision of this instance's commit. `round_trip_timeout` is how long a client's next
+    /// Queues the decision of a commit that this instance has made or distributed. `round_trip_timeout` is how long a client's next
     /// proposal may take to follow.
     pub(super) fn queue_commit(&mut self, txn: TxnId, now: Duration, round_trip_timeout: Millis) {
         for (node, delayed) in (0..).map(StorageId).zip(&mut self.delayed) {
@@ -117,6 +117,10 @@ impl DecisionOutbox {
             delayed.deadline = Some(delayed.deadline.map_or(deadline, |earlier| earlier.min(deadline)));
             delayed.txns.push(txn);
         }
+    }
+    /// Keeps the decision of a commit for the next proposal or block read, without a deadline.
+    pub(super) fn forward(&mut self, txn: TxnId) {
+        self.forwarded.push_back((txn, NodeSet::default()));
     }
     /// Keeps the other writers' commits among the feed's items for forwarding.
     pub(super) fn on_feed(&mut self, items: &[ChangeFeedItem], own: WriterSlot) {

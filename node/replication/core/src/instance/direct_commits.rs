@@ -113,13 +113,13 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub(super) fn on_direct_outcome(&mut self, txn: TxnId, body: Option<SharedTxn>) {
         let aborted = ChangeFeedItem::Advance { writer_slot: txn.writer_slot, to: txn.position() };
         self.direct_commits.insert(txn, body.map_or(aborted, ChangeFeedItem::Commit));
-        if is_injected(InjectedBug::ReceivedReportedAsApplied) {
-            self.direct.mark_unreported(txn.writer_slot);
-        }
     }
 
     /// Applies the direct outcomes that are ready. One call serves all outcomes of a batch of events.
-    fn apply_direct_outcomes(&mut self, out: &mut Vec<InstanceAction<A>>) {
+    pub(super) fn apply_direct_outcomes(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        if self.direct_commits.waiting.is_empty() {
+            return;
+        }
         let items = self.direct_commits.take_ready(&self.applied, self.now);
         if items.is_empty() {
             return;
@@ -130,9 +130,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     }
 
     pub(super) fn poll_direct_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        if !self.direct_commits.waiting.is_empty() {
-            self.apply_direct_outcomes(out);
-        }
+        self.apply_direct_outcomes(out);
         let DirectCommits { ahead_of_feed, since, timeouts, .. } = &mut self.direct_commits;
         let timeout = FEED_TIMEOUT_MS << (*timeouts).min(FEED_TIMEOUT_DOUBLINGS_MAX);
         if ahead_of_feed.is_empty()

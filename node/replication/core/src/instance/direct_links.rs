@@ -11,13 +11,17 @@ use std::collections::BTreeMap;
 
 use super::{InstanceAction, InstanceStateMachine, ReplyHandleTypes};
 use crate::coordinator::Millis;
-use crate::ids::{Incarnation, TxnOutcome, WriterSlot};
+use crate::ids::{Incarnation, TxnId, TxnOutcome, WriterSlot};
 use crate::quorum::ClusterMode;
 use crate::txn::SharedTxn;
 use crate::wire::{InstanceAddress, InstanceInfo, InstanceMessage, Request, WriterSlotSet};
 
 /// Minimum interval between pings on one link. It also limits how often a link changes its state.
 const PING_INTERVAL_MS: Millis = 100;
+/// Maximum number of commits per link that are reported once they are applied. The feed reports further ones.
+const UNAPPLIED_MAX: usize = 1_024;
+/// The first wire version in which a relay distributes the commits of other writers.
+const DISTRIBUTION_WIRE_VERSION: u8 = 8;
 
 /// Another instance that this instance must connect to. Of each pair, the higher ordinal connects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,8 +36,8 @@ pub struct DialTarget {
 pub enum DirectLinkEvent {
     /// This instance accepts connections at this address. An instance without an address uses no direct links.
     Listening(InstanceAddress),
-    /// The handshake with the instance that uses this writer slot is complete.
-    Up(Incarnation, WriterSlot),
+    /// The handshake with the instance that uses this writer slot is complete, and has chosen this wire version.
+    Up(Incarnation, WriterSlot, u8),
     /// The connection to the instance was lost.
     Down(Incarnation),
     /// The instance has sent a message.
@@ -42,11 +46,14 @@ pub enum DirectLinkEvent {
 
 struct DirectLink {
     writer_slot: WriterSlot,
+    version: u8,
     /// The number of the ping whose response confirms the link, or `None` if the link is confirmed.
     awaited_ping: Option<u64>,
     next_ping_at: Millis,
     /// Whether the other instance has commits that are applied here but not yet reported to it.
     has_unreported: bool,
+    /// The commits that the other instance has sent, until they are applied here.
+    unapplied: Vec<TxnId>,
 }
 
 #[derive(Default)]
@@ -64,6 +71,13 @@ impl DirectLinks {
     pub(super) fn confirmed(&self) -> impl Iterator<Item = (Incarnation, WriterSlot)> + '_ {
         let confirmed = self.links.iter().filter(|(_, link)| link.awaited_ping.is_none());
         confirmed.map(|(instance, link)| (*instance, link.writer_slot))
+    }
+    /// Like [`DirectLinks::confirmed`], but only the instances that understand a distributed commit.
+    pub(super) fn distribution_targets(&self) -> impl Iterator<Item = (Incarnation, WriterSlot)> + '_ {
+        self.confirmed().filter(|(instance, _)| self.links[instance].version >= DISTRIBUTION_WIRE_VERSION)
+    }
+    pub(super) fn is_connected(&self, instance: Incarnation) -> bool {
+        self.links.contains_key(&instance)
     }
     pub(super) fn confirmed_writers(&self) -> WriterSlotSet {
         self.confirmed().map(|(_, writer_slot)| writer_slot).collect()
@@ -87,13 +101,20 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         match event {
             // Only different multi-master writers exchange commits.
             _ if self.mode() == ClusterMode::SingleMaster => {}
-            DirectLinkEvent::Up(_, writer_slot) if writer_slot == self.own_writer_slot() => {}
+            DirectLinkEvent::Up(_, writer_slot, _) if writer_slot == self.own_writer_slot() => {}
             DirectLinkEvent::Listening(address) => self.direct.address = Some(address),
-            DirectLinkEvent::Up(instance, writer_slot) => {
+            DirectLinkEvent::Up(instance, writer_slot, version) => {
                 self.unconfirm_link(instance);
                 self.direct.pings += 1;
                 let awaited_ping = Some(self.direct.pings);
-                let link = DirectLink { writer_slot, awaited_ping, next_ping_at: 0, has_unreported: true };
+                let link = DirectLink {
+                    writer_slot,
+                    version,
+                    awaited_ping,
+                    next_ping_at: 0,
+                    has_unreported: true,
+                    unapplied: Vec::new(),
+                };
                 self.direct.links.insert(instance, link);
             }
             DirectLinkEvent::Down(instance) => {
@@ -113,6 +134,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         message: InstanceMessage,
         out: &mut Vec<InstanceAction<A>>,
     ) {
+        let own_slot = self.own_writer_slot();
         let Some(link) = self.direct.links.get_mut(&from) else { return };
         let sender_slot = link.writer_slot;
         match message {
@@ -125,9 +147,12 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 }
             }
             InstanceMessage::Committed(txn) if txn.id.writer_slot == sender_slot => {
-                self.shared_rounds.load.on_other_commit(self.time);
-                self.on_direct_outcome(txn.id, Some(txn));
+                self.on_direct_commit(from, txn);
             }
+            InstanceMessage::RelayedCommit(txn) if txn.id.writer_slot != own_slot => {
+                self.on_direct_commit(from, txn);
+            }
+            InstanceMessage::AppliedBy { txn, readers } => self.on_distributed(txn, &readers, out),
             InstanceMessage::Aborted(txn) if txn.writer_slot == sender_slot => {
                 self.on_direct_outcome(txn, None);
             }
@@ -138,33 +163,45 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             InstanceMessage::Propose { txn, committed } if txn.id.writer_slot == sender_slot => {
                 self.on_relay_request(from, txn, committed, out);
             }
-            InstanceMessage::Votes { txn, generations, replies } => {
-                self.on_relayed_votes(txn, generations, replies, out);
-            }
-            // An instance speaks only for its own writer slot.
+            InstanceMessage::Votes(votes) => self.on_relayed_votes(votes, out),
+            // Apart from a relay, an instance speaks only for its own writer slot.
             InstanceMessage::Hello { .. }
             | InstanceMessage::Committed(_)
+            | InstanceMessage::RelayedCommit(_)
             | InstanceMessage::Aborted(_)
             | InstanceMessage::Propose { .. } => {}
         }
     }
 
-    /// Sends the outcome of one of this instance's transactions to every linked instance.
+    /// Handles another writer's commit. The instance that has sent it is told when it has been applied.
+    fn on_direct_commit(&mut self, from: Incarnation, txn: SharedTxn) {
+        if let Some(link) =
+            self.direct.links.get_mut(&from).filter(|link| link.unapplied.len() < UNAPPLIED_MAX)
+        {
+            link.unapplied.push(txn.id);
+        }
+        self.shared_rounds.load.on_other_commit(self.time);
+        self.on_direct_outcome(txn.id, Some(txn));
+    }
+
+    /// Sends the outcome of one of this instance's transactions to the linked instances that `is_recipient` selects.
     pub(super) fn send_outcome_directly(
         &self,
         txn: &SharedTxn,
         outcome: TxnOutcome,
+        is_recipient: impl Fn(WriterSlot) -> bool,
         out: &mut Vec<InstanceAction<A>>,
     ) {
         let message = || match outcome {
             TxnOutcome::Commit => InstanceMessage::Committed(txn.clone()),
             TxnOutcome::Abort => InstanceMessage::Aborted(txn.id),
         };
-        out.extend(self.direct.links.keys().map(|to| InstanceAction::SendToInstance(*to, message())));
+        let links = self.direct.links.iter().filter(|(_, link)| is_recipient(link.writer_slot));
+        out.extend(links.map(|(to, _)| InstanceAction::SendToInstance(*to, message())));
     }
 
     /// Returns to the path through the storage nodes for one instance, until that instance answers a ping.
-    fn unconfirm_link(&mut self, instance: Incarnation) {
+    pub(super) fn unconfirm_link(&mut self, instance: Incarnation) {
         let confirmed = self.direct.links.get_mut(&instance).filter(|link| link.awaited_ping.is_none());
         let Some(link) = confirmed else { return };
         self.direct.pings += 1;
@@ -207,10 +244,14 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
 
     /// Sends the pings, the reports of the applied position, and the announcement that are due.
     pub(super) fn poll_direct_links(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        let applied = self.direct_commits.reportable(&self.applied);
         for (instance, link) in &mut self.direct.links {
-            if std::mem::take(&mut link.has_unreported) {
-                let report = InstanceMessage::Applied(self.direct_commits.reportable(&self.applied));
-                out.push(InstanceAction::SendToInstance(*instance, report));
+            let has_applied = link.unapplied.extract_if(.., |txn| applied.sees(*txn)).count() > 0;
+            if std::mem::take(&mut link.has_unreported) || has_applied {
+                out.push(InstanceAction::SendToInstance(
+                    *instance,
+                    InstanceMessage::Applied(applied.clone()),
+                ));
             }
             if let Some(number) = link.awaited_ping.filter(|_| self.now >= link.next_ping_at) {
                 link.next_ping_at = self.now + PING_INTERVAL_MS;

@@ -3,7 +3,7 @@
 use super::{CommitError, InstanceAction, InstanceStateMachine, LogLevel, ReplyHandleTypes, SessionResponse};
 use crate::ids::StorageId;
 use crate::quorum::ClusterMode;
-use crate::wire::{Request, SNAPSHOT_TOO_OLD};
+use crate::wire::{Request, RowBlock, SNAPSHOT_TOO_OLD};
 
 impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub(super) fn poll_read_index(&mut self, out: &mut Vec<InstanceAction<A>>) {
@@ -78,7 +78,10 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             out.push(InstanceAction::Send(node, Request::Applied(self.applied.clone())));
         }
         if let Some(query) = self.awaiting_readers.next_query(self.now) {
-            self.unconfirm_links(|machine, reader, _| machine.awaiting_readers.is_lagging(reader));
+            // While a relay collects the readers' reports, one late reader makes all of them look late.
+            if !self.take_over_distribution(|_| true, out) {
+                self.unconfirm_links(|machine, reader, _| machine.awaiting_readers.is_lagging(reader));
+            }
             out.push(InstanceAction::Broadcast(query));
         }
         for requester in self.awaiting_readers.expire(self.now) {
@@ -109,6 +112,12 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         );
         if let Some((node, request)) = next {
             out.push(InstanceAction::Send(node, Request::Read(request)));
+        }
+    }
+
+    pub(super) fn on_blocks(&mut self, blocks: Vec<RowBlock>, out: &mut Vec<InstanceAction<A>>) {
+        if let Some(reader) = blocks.first().and_then(|first| self.blocks.complete(first.id)) {
+            out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Ok(blocks))));
         }
     }
 

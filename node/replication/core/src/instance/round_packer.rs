@@ -16,10 +16,10 @@ use crate::ids::{Incarnation, StorageId, TxnId, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::membership::DiskGenerations;
 use crate::txn::SharedTxn;
-use crate::wire::{InstanceMessage, Reply, Request, Vote};
+use crate::wire::{InstanceMessage, RelayedVotes, Reply, Request, Vote, WriterSlotSet};
 
-/// Limits of the wait for the previous round's writers. Between them, the wait is twice that round's duration.
-/// The upper limit is multiplied by [`InstanceStateMachine::gather_scale`].
+/// Limits of the wait for the previous round's writers. Between them, the wait is twice that round's duration,
+/// which includes the distribution of its commits. The upper limit is multiplied by [`InstanceStateMachine::gather_scale`].
 const GATHER_MIN: Duration = Duration::from_millis(2);
 const GATHER_MAX: Duration = Duration::from_millis(5);
 /// How long the replies to a proposal are collected. By then, its writer has sent it to the nodes itself.
@@ -32,13 +32,13 @@ struct RoundInFlight {
     /// The round's last proposal. A node that has answered it has answered the whole round.
     last: TxnId,
     answered: NodeSet,
-    sent: Duration,
     deadline: Duration,
 }
 
 /// The storage nodes' replies to another writer's proposal.
 struct CollectedReplies {
     writer: Incarnation,
+    txn: SharedTxn,
     generations: DiskGenerations,
     replies: Vec<(StorageId, Reply)>,
     answered: NodeSet,
@@ -59,6 +59,8 @@ pub(super) struct RoundPacker {
     /// The writers of the last round. The next round waits for them until `gather_until`.
     expected: BTreeSet<WriterSlot>,
     gather_until: Duration,
+    /// When the last round was sent.
+    sent: Duration,
     collected: BTreeMap<TxnId, CollectedReplies>,
 }
 
@@ -76,15 +78,18 @@ impl RoundPacker {
         let deadline = self.round.as_ref().map_or(self.gather_until, |round| round.deadline);
         (!self.queued.is_empty()).then_some(deadline)
     }
+    /// Starts the wait for the last round's writers again, because their clients could not commit before `ended`.
+    pub(super) fn restart_gathering(&mut self, scale: u32, ended: Duration) {
+        self.gather_until =
+            ended + (2 * ended.saturating_sub(self.sent)).clamp(GATHER_MIN, GATHER_MAX * scale);
+    }
     /// Ends the round in flight if a quorum has answered it or it has timed out. Returns whether the next round
     /// is due.
     fn is_round_due(&mut self, quorum: usize, scale: u32, now: Duration) -> bool {
         if let Some(round) =
             self.round.take_if(|round| round.answered.len() >= quorum || now >= round.deadline)
         {
-            let ended = now.min(round.deadline);
-            self.gather_until =
-                ended + (2 * ended.saturating_sub(round.sent)).clamp(GATHER_MIN, GATHER_MAX * scale);
+            self.restart_gathering(scale, now.min(round.deadline));
         }
         let has_proposal = |slot: &WriterSlot| self.queued.iter().any(|(_, txn)| txn.id.writer_slot == *slot);
         self.round.is_none()
@@ -120,7 +125,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             || self.packer.queued.len() + self.packer.collected.len() >= PROPOSALS_MAX
         {
             let generations = self.coordinator.generations();
-            let declined = InstanceMessage::Votes { txn: txn.id, generations, replies: Vec::new() };
+            let declined =
+                InstanceMessage::Votes(RelayedVotes { txn: txn.id, generations, ..RelayedVotes::default() });
             return out.push(InstanceAction::SendToInstance(writer, declined));
         }
         self.packer.enqueue(Some(writer), txn, committed);
@@ -153,8 +159,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         collected.replies.push((node, reply));
     }
 
-    /// Passes on the replies that are complete, and sends the next round if it is due.
-    pub(super) fn poll_round_packer(&mut self, out: &mut Vec<InstanceAction<A>>) {
+    /// Passes on the replies that are complete, and distributes the commits that they decide.
+    pub(super) fn pass_on_votes(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let (quorum, up, now) = (self.config.quorum, self.coordinator.up(), self.time);
         // Pass the replies on once, in one message, when the writer needs no further ones.
         let is_complete = |_: &TxnId, collected: &mut CollectedReplies| {
@@ -163,19 +169,22 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             has_votes && (accepts < quorum.write() || collected.reported.len() >= quorum.write())
                 || now >= collected.expires
         };
-        for (txn, collected) in self.packer.collected.extract_if(.., is_complete) {
-            let CollectedReplies { writer, generations, replies, .. } = collected;
-            out.push(InstanceAction::SendToInstance(
-                writer,
-                InstanceMessage::Votes { txn, generations, replies },
-            ));
-        }
-        if self.packer.is_round_due(quorum.write(), self.gather_scale(), now) {
-            self.send_round(out);
+        let complete: Vec<_> = self.packer.collected.extract_if(.., is_complete).collect();
+        for (_, CollectedReplies { writer, txn, generations, replies, accepted, .. }) in complete {
+            let needed = if is_injected(InjectedBug::RelayCommitsOnMinority) { 1 } else { quorum.fast() };
+            let distributed_to = match accepted.len() >= needed {
+                true => self.distribute(writer, &txn, &replies, out),
+                false => WriterSlotSet::default(),
+            };
+            let votes = RelayedVotes { txn: txn.id, generations, replies, distributed_to };
+            out.push(InstanceAction::SendToInstance(writer, InstanceMessage::Votes(votes)));
         }
     }
 
-    fn send_round(&mut self, out: &mut Vec<InstanceAction<A>>) {
+    pub(super) fn send_round_if_due(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        if !self.packer.is_round_due(self.config.quorum.write(), self.gather_scale(), self.time) {
+            return;
+        }
         let (packer, now) = (&mut self.packer, self.time);
         let mut committed = std::mem::take(&mut packer.committed);
         committed.extend(self.decisions.take_unsent());
@@ -187,14 +196,14 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         let round = |(_, last): &(_, SharedTxn)| RoundInFlight {
             last: last.id,
             answered: NodeSet::default(),
-            sent: now,
             deadline,
         };
-        packer.round = packer.queued.last().map(round);
+        (packer.round, packer.sent) = (packer.queued.last().map(round), now);
         for (writer, txn) in packer.queued.drain(..) {
             if let Some(writer) = writer {
                 let collected = CollectedReplies {
                     writer,
+                    txn: txn.clone(),
                     generations: self.coordinator.generations(),
                     replies: Vec::new(),
                     answered: NodeSet::default(),

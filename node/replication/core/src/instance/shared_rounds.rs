@@ -5,11 +5,11 @@
 //! writer ◀── Votes ─── relay ◀───────────────────────────────── votes ── storage nodes
 //! ```
 //!
-//! The *relay* is the linked instance with the lowest writer slot. It only carries messages: a proposal keeps
-//! its id, the storage nodes vote, and the writer counts the votes. A writer that does not get the votes in
-//! time sends the same proposal to the storage nodes itself.
+//! The *relay* is the linked instance with the lowest writer slot. It decides nothing: a proposal keeps its id,
+//! the storage nodes vote, and the writer counts the votes. A writer that does not get the votes in time sends
+//! the same proposal to the storage nodes itself.
 //!
-//! This module is the writer's side. `round_packer` is the relay's side.
+//! This module is the writer's side. `round_packer` is the relay's side, and `distribution` delivers the commits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -18,10 +18,9 @@ use super::decisions::commit_decision;
 use super::round_packer::proposal_of_reply;
 use super::{InstanceAction, InstanceStateMachine, ReplyHandleTypes};
 use crate::coordinator::Millis;
-use crate::ids::{Incarnation, StorageId, TxnId};
-use crate::membership::DiskGenerations;
+use crate::ids::{Incarnation, TxnId};
 use crate::txn::SharedTxn;
-use crate::wire::{InstanceMessage, Reply, Request};
+use crate::wire::{InstanceMessage, RelayedVotes, Request};
 
 /// How long a writer sends its proposals directly after a relay has failed it.
 const SUSPENSION_MS: Millis = 2_000;
@@ -129,17 +128,13 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     }
 
     /// Counts the storage nodes' replies that a relay has passed on.
-    pub(super) fn on_relayed_votes(
-        &mut self,
-        txn: TxnId,
-        generations: DiskGenerations,
-        replies: Vec<(StorageId, Reply)>,
-        out: &mut Vec<InstanceAction<A>>,
-    ) {
+    pub(super) fn on_relayed_votes(&mut self, votes: RelayedVotes, out: &mut Vec<InstanceAction<A>>) {
+        let RelayedVotes { txn, generations, replies, distributed_to } = votes;
         let Some(proposal) = self.shared_rounds.unanswered.remove(&txn) else { return };
         let was_sent = !replies.is_empty();
         // Replies form a quorum only if they were sent under the same disk generations (RFC 5).
         if generations == self.coordinator.generations() {
+            self.distribution.expect_report(proposal.relay, &proposal.txn, distributed_to, self.time);
             for (node, reply) in replies {
                 if usize::from(node.0) < self.config.quorum.nodes() && proposal_of_reply(&reply) == Some(txn)
                 {
@@ -167,6 +162,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         for (_, proposal) in failed.collect::<Vec<_>>() {
             self.send_without_relay(proposal, out);
         }
+        self.take_over_distribution(|commit| commit.relay == relay, out);
     }
 
     pub(super) fn poll_relayed_proposals(&mut self, out: &mut Vec<InstanceAction<A>>) {

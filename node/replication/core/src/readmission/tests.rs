@@ -108,7 +108,7 @@ fn checkpoint() -> AcceptorCheckpoint {
 
 fn block(id: u64, end: Option<&'static str>) -> RowBlock {
     let end = end.map(|end| Key::from_static(end.as_bytes()));
-    RowBlock { id, start: Key::new(), end, rows: Vec::new(), at: VersionVector::new(), purged: false }
+    RowBlock { id, start: Key::new(), end, rows: Default::default(), at: VersionVector::new(), purged: false }
 }
 
 fn announced(actions: &[ReadmissionAction]) -> DiskGeneration {

@@ -45,7 +45,8 @@ impl StorageStateMachine {
         out: &mut Vec<StorageAction>,
     ) {
         self.purge_peers.set(peer, Some(status));
-        let upgraded = |instances: &mut ConnectedInstances| instances.all_support_purge();
+        let upgraded =
+            |instances: &mut ConnectedInstances| instances.all_support(crate::purge::MIN_WIRE_VERSION);
         if let Some(stage) = self.purge_peers.next_stage(&self.purge_status())
             && self.is_member()
             && query_instances(node, upgraded)

@@ -193,7 +193,7 @@ wire_newtype!(WriterSlot, Incarnation, StorageId);
 
 /// Upper bound for decoded counters. No real counter gets this high, so code that increments one need not
 /// check for overflow.
-const COUNTER_MAX: u64 = 1 << 62;
+pub(super) const COUNTER_MAX: u64 = 1 << 62;
 
 fn read_counter(from: &mut WireReader, what: &'static str) -> Result<u64, DecodeError> {
     from.read_uint()

@@ -36,6 +36,7 @@ fn requests() -> Vec<Request> {
     let (writer_slot, epoch, incarnation, number) = (WriterSlot(1), Epoch(3), Incarnation(9), record());
     let instance = PeerIdentity::Instance { name: "shop-0".to_owned(), ordinal: 1, tier: 15, incarnation };
     let read = BlockRequest {
+        more: Vec::new(),
         id: 300,
         start: key("a"),
         end: Some(key("b")),
@@ -112,8 +113,14 @@ fn replies() -> Vec<Reply> {
     let writer_slots = vec![WriterSlotInfo { writer_slot, epoch, incarnation, active: true }];
     let items =
         vec![ChangeFeedItem::Commit(txn(5)), ChangeFeedItem::Advance { writer_slot, to: id(6).position() }];
-    let block =
-        RowBlock { id: 300, start: key("a"), end: Some(key("b")), rows: rows(), at: up_to(5), purged: false };
+    let block = RowBlock {
+        id: 300,
+        start: key("a"),
+        end: Some(key("b")),
+        rows: rows().into_iter().collect(),
+        at: up_to(5),
+        purged: false,
+    };
     let reason = || "not now".to_owned();
     vec![
         Reply::Welcome { id: StorageId(5), incarnation, membership, zone: "a".to_owned() },
@@ -321,9 +328,28 @@ fn purge_fields_and_messages_are_omitted_for_version_5() {
     );
     assert_round_trip(&replies, 6);
     assert_round_trip(&[digest], 6);
-    let block = |purged| RowBlock { id: 1, start: key("a"), end: None, rows: rows(), at: up_to(5), purged };
+    let block = |purged| RowBlock {
+        id: 1,
+        start: key("a"),
+        end: None,
+        rows: rows().into_iter().collect(),
+        at: up_to(5),
+        purged,
+    };
     assert_eq!(block(true).encode_for_version(5), block(false).encode_for_version(4));
     assert_round_trip(&[block(true), block(false)], 6);
+}
+
+#[test]
+fn further_ranges_are_omitted_for_version_7() {
+    let more = vec![BlockRange { start: key("c"), end: None, bytes_max: 300 }];
+    let read = BlockRequest { start: key("a"), more, ..BlockRequest::default() };
+    let first = read.parts().next().expect("a request has a range");
+    assert_eq!(read.encode_for_version(7), first.encode_for_version(7));
+    assert_round_trip(&[read], 8);
+    let rows = rows().into_iter().collect();
+    let block = RowBlock { id: 1, start: key("a"), end: None, rows, at: up_to(5), purged: true };
+    assert_round_trip(&[Reply::with_blocks(vec![block.clone(), block])], 8);
 }
 
 #[test]

@@ -56,6 +56,9 @@ impl WriterSlotSet {
     pub(crate) fn insert(&mut self, writer_slot: WriterSlot) {
         self.bits |= WriterSlotSet::bit(writer_slot);
     }
+    pub(crate) fn is_empty(self) -> bool {
+        self.bits == 0
+    }
     pub(crate) fn contains(self, writer_slot: WriterSlot) -> bool {
         self.bits & WriterSlotSet::bit(writer_slot) != 0
     }
@@ -68,6 +71,18 @@ impl FromIterator<WriterSlot> for WriterSlotSet {
         set
     }
 }
+
+/// The storage nodes' replies to a relayed proposal.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RelayedVotes {
+    pub txn: TxnId,
+    /// The disk generations under which the nodes replied.
+    pub generations: DiskGenerations,
+    pub replies: Vec<(StorageId, Reply)>,
+    /// The instances to which the relay has sent the commit, if the votes have decided it.
+    pub distributed_to: WriterSlotSet,
+}
+wire_struct!(RelayedVotes { txn, generations, replies } since 8 { distributed_to });
 
 /// A message from one instance to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,9 +103,12 @@ pub enum InstanceMessage {
     /// Asks the receiver to send the proposal to the storage nodes with its next voting round, after the
     /// decisions of the commits in `committed`.
     Propose { txn: SharedTxn, committed: Vec<TxnId> },
-    /// The storage nodes' replies to a proposal that the sender has relayed, and the disk generations under
-    /// which the nodes replied.
-    Votes { txn: TxnId, generations: DiskGenerations, replies: Vec<(StorageId, Reply)> },
+    /// The response to `Propose`.
+    Votes(RelayedVotes),
+    /// A fast quorum has accepted another writer's transaction that the sender has relayed.
+    RelayedCommit(SharedTxn),
+    /// These instances have applied a commit of the receiver that the sender has distributed.
+    AppliedBy { txn: TxnId, readers: Vec<Incarnation> },
 }
 wire_enum!(InstanceMessage {
     // The tags differ from those of `Request` and `Reply`, so a connection to the wrong port fails at once.
@@ -101,7 +119,9 @@ wire_enum!(InstanceMessage {
     105 => Aborted(txn),
     106 => Applied(applied),
     107 => Propose { txn, committed },
-    108 => Votes { txn, generations, replies },
+    108 => Votes(votes),
+    109 => RelayedCommit(txn) since 8,
+    110 => AppliedBy { txn, readers } since 8,
 });
 
 #[cfg(test)]
@@ -130,7 +150,9 @@ mod tests {
             InstanceMessage::Aborted(txn(1, 2)),
             InstanceMessage::Applied(up_to(1, 2)),
             InstanceMessage::Propose { txn: Arc::default(), committed: vec![txn(1, 1)] },
-            InstanceMessage::Votes { txn: txn(1, 2), generations: DiskGenerations::default(), replies },
+            InstanceMessage::Votes(RelayedVotes { txn: txn(1, 2), replies, ..RelayedVotes::default() }),
+            InstanceMessage::RelayedCommit(Arc::default()),
+            InstanceMessage::AppliedBy { txn: txn(1, 2), readers: vec![Incarnation(7)] },
         ];
         messages.iter().for_each(assert_round_trip);
     }

@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 
+use super::block_rows::BlockRows;
 use super::codec::{DecodeError, Wire, WireReader, WireWriter, wire_enum, wire_struct};
 use super::instance_message::{InstanceAddress, WriterSlotSet};
 use crate::acceptor::{AcceptorCheckpoint, is_plausible_closure};
@@ -23,7 +24,7 @@ use crate::txn::SharedTxn;
 ///
 /// Two things are the same in all versions, so that incompatible builds can report the mismatch: a frame
 /// starts with its version, and [`Reply::Refused`] is the byte 2 followed by a string.
-pub const WIRE_VERSION: u8 = 7;
+pub const WIRE_VERSION: u8 = 8;
 /// The oldest supported wire version. It must include the previous release's, because upgrades replace one
 /// node at a time.
 pub const WIRE_OLDEST: u8 = 4;
@@ -184,8 +185,31 @@ pub struct BlockRequest {
     /// The response must include all transactions up to this version vector. The storage node waits until it
     /// has applied them.
     pub at_least: VersionVector,
+    /// Further ranges to read in the same way. The storage node may omit the last ones, or all of them.
+    pub more: Vec<BlockRange>,
 }
-wire_struct!(BlockRequest { id, start, end, reverse, bytes_max, from, newest, at_least });
+wire_struct!(BlockRequest { id, start, end, reverse, bytes_max, from, newest, at_least } since 8 { more });
+
+impl BlockRequest {
+    /// Returns a request for each of the ranges.
+    pub fn parts(&self) -> impl Iterator<Item = BlockRequest> {
+        let first =
+            BlockRange { start: self.start.clone(), end: self.end.clone(), bytes_max: self.bytes_max };
+        [first].into_iter().chain(self.more.iter().cloned()).map(|BlockRange { start, end, bytes_max }| {
+            let (from, at_least) = (self.from.clone(), self.at_least.clone());
+            BlockRequest { start, end, bytes_max, from, at_least, more: Vec::new(), ..*self }
+        })
+    }
+}
+
+/// A further range of a [`BlockRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlockRange {
+    pub start: Key,
+    pub end: Option<Key>,
+    pub bytes_max: u32,
+}
+wire_struct!(BlockRange { start, end, bytes_max });
 
 /// One version of a row. A version without a value is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -211,7 +235,7 @@ pub struct RowBlock {
     /// Exclusive end of the range, or `None` if unbounded.
     pub end: Option<Key>,
     /// Every row in the range, in key order, with every version that may be needed.
-    pub rows: Vec<RowVersions>,
+    pub rows: BlockRows,
     /// The version vector up to which the block includes all writes.
     pub at: VersionVector,
     /// Whether tombstones visible in the request's snapshot may have been purged ([`crate::purge`]).
@@ -513,6 +537,8 @@ pub enum Reply {
     FeedReset { at: VersionVector },
     /// The reply to `Read`.
     Block(RowBlock),
+    /// The reply to a `Read` of several ranges: the blocks of the first ones.
+    Blocks(Vec<RowBlock>),
     /// This node cannot serve the read now.
     ReadRefused { id: u64, reason: String },
     /// The node is still applying the rows that the read needs. The requester should retry.
@@ -616,8 +642,16 @@ wire_enum!(Reply {
     41 => BaseBackup(bytes) since 5,
     42 => PurgeStatus(status) since 6,
     43 => Purging since 6,
+    44 => Blocks(blocks) since 8,
     60 => Locks(reply) since 6,
 });
+
+impl Reply {
+    /// Returns the reply to a read that has found these blocks.
+    pub fn with_blocks(blocks: Vec<RowBlock>) -> Reply {
+        <[RowBlock; 1]>::try_from(blocks).map_or_else(Reply::Blocks, |[block]| Reply::Block(block))
+    }
+}
 
 /// Returns the reason if the frame is a [`Reply::Refused`] in any wire version.
 pub fn decode_refusal(frame: &Bytes) -> Option<String> {

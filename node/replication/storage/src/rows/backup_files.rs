@@ -65,6 +65,7 @@ impl RowWriter {
 impl RowStore {
     fn add_files(&self, files: &mut RowStoreFiles) -> io::Result<()> {
         let kept = [&self.latest, &self.history, &self.meta];
+        let index_keyspaces = self.index_keyspaces().map_err(io::Error::other)?;
         // Read each keyspace's highest flushed sequence number first, so that data flushed during the capture
         // is in both the captured journal and the captured SSTables.
         let persisted = kept.map(|keyspace| (keyspace.id(), keyspace.tree.get_highest_persisted_seqno()));
@@ -74,13 +75,13 @@ impl RowStore {
         };
         let (name, rest) = journal::unflushed_batches(&self.path, &persisted_seqno)?;
         files.small_files.push((name, rest));
-        for keyspace in kept {
+        for keyspace in kept.into_iter().chain(&index_keyspaces) {
             add_keyspace(&self.path, keyspace, files)?;
         }
         for name in ["version", "lock", format_versions::ROWS_FORMAT_FILE] {
             files.small_files.push((name.to_owned(), fs::read(self.path.join(name))?));
         }
-        // Keyspace 0 is fjall's list of keyspaces, which has not changed since the row store was opened.
+        // Keyspace 0 is fjall's list of keyspaces, which only this thread changes.
         add_small_files(&self.path, &self.path.join("keyspaces/0"), files)
     }
 }

@@ -9,18 +9,26 @@ use std::thread::{self, JoinHandle};
 use fjall::{AbstractTree, Keyspace};
 
 use super::compaction_filter::PurgeState;
-use super::{META_GARBAGE, RECORD_TABLES, ROW_TABLES, RowStoreError, RowWriter, encode};
+use super::{INDEX_TABLES, RECORD_TABLES, ROW_TABLES, RowStoreError, RowWriter, TreeId};
 
 /// The keyspaces of transaction records and superseded versions are compacted once they hold this much
 /// obsolete data.
 const WASTE_BYTES_MIN: u64 = 4 << 20;
 
+/// The size of a tree's files, and the estimated bytes of deleted rows that a compaction would remove.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TreeUsage {
+    pub(crate) tree: TreeId,
+    pub(crate) files: u64,
+    pub(crate) garbage: u64,
+}
+
 /// A compaction of a whole keyspace, on a thread of its own.
 pub(super) struct Compaction {
     thread: Option<JoinHandle<Result<(), fjall::LsmError>>>,
     purged: Arc<PurgeState>,
-    /// The estimated bytes of garbage that this compaction removes.
-    garbage: u64,
+    /// The garbage that this compaction removes.
+    removed: TreeUsage,
 }
 
 impl Drop for Compaction {
@@ -35,15 +43,25 @@ impl Drop for Compaction {
 }
 
 impl RowWriter {
-    /// Returns the size of the row files and the estimated bytes of deleted rows that a compaction would
-    /// remove.
-    pub(crate) fn file_and_garbage_bytes(&self) -> (u64, u64) {
-        (self.store.latest.disk_space(), self.garbage.purgeable)
+    /// Returns the usage of each tree that holds rows. The shared tree is the first.
+    pub(crate) fn tree_usage(&self) -> Vec<TreeUsage> {
+        let usage = |(tree, keyspace): (TreeId, Keyspace)| TreeUsage {
+            tree,
+            files: keyspace.disk_space(),
+            garbage: self.garbage.purgeable(tree),
+        };
+        self.store.row_trees().into_iter().map(usage).collect()
     }
 
-    /// Starts a full compaction of the rows. It needs as much free space as the live rows occupy.
-    pub(crate) fn compact_rows(&mut self) -> Result<(), RowStoreError> {
-        self.start_compaction(self.store.latest.clone(), ROW_TABLES.0, self.garbage.purgeable)
+    /// Starts a full compaction of a tree. It needs as much free space as the tree's live rows occupy.
+    pub(crate) fn compact_rows(&mut self, tree: TreeId) -> Result<(), RowStoreError> {
+        let Some(keyspace) = self.store.tree(tree) else { return Ok(()) };
+        let (file_bytes, _) = if tree.is_some() { INDEX_TABLES } else { ROW_TABLES };
+        self.start_compaction(
+            keyspace,
+            file_bytes,
+            TreeUsage { tree, files: 0, garbage: self.garbage.purgeable(tree) },
+        )
     }
 
     /// Starts compacting the transaction records or the superseded versions if their files are mostly
@@ -53,7 +71,7 @@ impl RowWriter {
         if txns.disk_space() >= 2 * self.retained_bytes + WASTE_BYTES_MIN
             && free_bytes > 2 * self.retained_bytes
         {
-            return self.start_compaction(txns, RECORD_TABLES.0, 0).map(|()| true);
+            return self.start_compaction(txns, RECORD_TABLES.0, TreeUsage::default()).map(|()| true);
         }
         if self.has_superseded_versions() || history.disk_space() < WASTE_BYTES_MIN {
             return Ok(false);
@@ -65,14 +83,14 @@ impl RowWriter {
         if rotated || history.sealed_memtable_count() > 0 || self.store.db.journal_count() > 1 {
             return Ok(false);
         }
-        self.start_compaction(history, ROW_TABLES.0, 0).map(|()| true)
+        self.start_compaction(history, ROW_TABLES.0, TreeUsage::default()).map(|()| true)
     }
 
     fn start_compaction(
         &mut self,
         keyspace: Keyspace,
         file_bytes: u64,
-        garbage: u64,
+        removed: TreeUsage,
     ) -> Result<(), RowStoreError> {
         assert!(self.compaction.is_none(), "one compaction runs at a time");
         self.flush_meta()?;
@@ -81,7 +99,7 @@ impl RowWriter {
         let thread = thread::Builder::new().name("compaction".to_owned()).spawn(work);
         let thread = thread.map_err(|error| self.store.store_error("compact")(error.into()))?;
         self.compaction =
-            Some(Compaction { thread: Some(thread), purged: self.store.purged.clone(), garbage });
+            Some(Compaction { thread: Some(thread), purged: self.store.purged.clone(), removed });
         Ok(())
     }
 
@@ -99,7 +117,7 @@ impl RowWriter {
         let Some(thread) = compaction.thread.take() else { return Ok(()) };
         let ended = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
         ended.map_err(|error| self.store.store_error("compact")(error.into()))?;
-        self.garbage.purgeable -= compaction.garbage;
+        self.garbage.remove(compaction.removed.tree, compaction.removed.garbage);
         self.flush_meta()
     }
 
@@ -111,7 +129,11 @@ impl RowWriter {
         for keyspace in keyspaces.iter().filter(|_| old_journals) {
             keyspace.rotate_memtable().map_err(self.store.store_error("change"))?;
         }
-        let replaced = keyspaces.iter().any(|keyspace| keyspace.tree.version_free_list_len() > 0);
+        let index_keyspaces = self.store.index_keyspaces()?;
+        let replaced = keyspaces
+            .into_iter()
+            .chain(&index_keyspaces)
+            .any(|keyspace| keyspace.tree.version_free_list_len() > 0);
         if replaced || old_journals { self.flush_meta() } else { Ok(()) }
     }
 
@@ -119,7 +141,9 @@ impl RowWriter {
     /// fjall delete files that no reader needs.
     fn flush_meta(&self) -> Result<(), RowStoreError> {
         let failed = self.store.store_error("change");
-        self.store.meta.insert(META_GARBAGE, &encode(&self.garbage.total())[..]).map_err(&failed)?;
+        let mut batch = self.store.db.batch();
+        self.garbage.store(&mut batch, &self.store.meta);
+        batch.commit().map_err(&failed)?;
         self.store.meta.rotate_memtable().map(drop).map_err(&failed)
     }
 }

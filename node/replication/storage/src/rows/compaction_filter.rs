@@ -15,6 +15,7 @@ use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::wire::RowVersion;
 use node_locks::RwLock;
 
+use super::trees::KEYSPACE_PREFIX;
 use super::{VALUE_HEADER_BYTES_MAX, decode};
 
 /// A key that is never purged.
@@ -39,7 +40,7 @@ pub(super) struct PurgeState {
     pub(super) cancelled: AtomicBool,
 }
 
-/// Returns whether an entry of the `latest` keyspace is in a dead range, or a tombstone that may be purged.
+/// Returns whether a stored row is in a dead range, or a tombstone that may be purged.
 /// Any other undecodable entry is kept, so that the background integrity check finds it.
 pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector, dead: &DeadRanges) -> bool {
     if dead.contains(key) {
@@ -64,6 +65,7 @@ struct PurgeFilterFactory(PurgeableKeyspace, AssertUnwindSafe<Arc<PurgeState>>);
 pub(super) fn for_keyspace(name: &str, purged: &Arc<PurgeState>) -> Option<Arc<dyn Factory>> {
     let content = match name {
         "latest" => PurgeableKeyspace::Rows,
+        _ if name.starts_with(KEYSPACE_PREFIX) => PurgeableKeyspace::Rows,
         "txns" => PurgeableKeyspace::Records,
         _ => return None,
     };

@@ -3,6 +3,7 @@
 //! Invariant: a range is published before any of its rows is removed. A reader that fetches the ranges after it has
 //! started a scan therefore knows every range in which that scan may miss rows.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fjall::AbstractTree;
@@ -10,7 +11,7 @@ use node_core::dead_ranges::{DeadRanges, MARKER_PREFIX, marked_range};
 use node_core::ids::{Key, VersionVector};
 
 use super::memtable::MemtableData;
-use super::{RowStore, RowStoreError, RowWriter, decode, version_bytes};
+use super::{RowStore, RowStoreError, RowWriter, TreeId, decode, version_bytes};
 
 /// A range is measured row by row up to this size. A larger one counts as all files that overlap it.
 const MEASURED_BYTES_MAX: u64 = 2 << 20;
@@ -46,45 +47,66 @@ impl RowStore {
         Ok(dead)
     }
 
-    /// Estimates how many bytes become garbage through the markers in a memtable.
-    pub(super) fn estimate_dead_bytes(&self, table: &MemtableData) -> Result<u64, RowStoreError> {
-        let (mut dead, mut stored, mut unflushed) = (DeadRanges::default(), 0, 0);
+    /// Adds to `garbage` how many bytes of each tree become garbage through the markers in a memtable.
+    pub(super) fn estimate_dead_bytes(
+        &self,
+        table: &MemtableData,
+        garbage: &mut BTreeMap<TreeId, u64>,
+    ) -> Result<(), RowStoreError> {
+        let (mut dead, mut stored) = (DeadRanges::default(), 0);
         // Markers sort before the rows of all tables.
         for (key, chain) in table.rows() {
             if let Some((start, end)) = marked_range(key) {
                 dead.add(key);
-                stored += self.estimate_stored_bytes(&start, &end)?;
+                stored += self.estimate_shared_bytes(&start, &end)?;
             } else if dead.contains(key) {
-                unflushed += (key.len() + version_bytes(&chain[0])) as u64;
+                *garbage.entry(self.tree_id_of(key)).or_default() +=
+                    (key.len() + version_bytes(&chain[0])) as u64;
             } else if dead.is_empty() && key[..] > MARKER_PREFIX[..] {
-                break;
+                return Ok(());
             }
         }
-        Ok(stored.min(self.latest.disk_space()) + unflushed)
+        *garbage.entry(None).or_default() += stored.min(self.latest.disk_space());
+        for (index, keyspace) in self.index_trees.read().iter() {
+            if dead.contains_prefix(&index.bounds().0) {
+                *garbage.entry(Some(*index)).or_default() += keyspace.disk_space();
+            }
+        }
+        Ok(())
     }
 
-    fn estimate_stored_bytes(&self, start: &Key, end: &Key) -> Result<u64, RowStoreError> {
+    fn estimate_shared_bytes(&self, start: &Key, end: &Key) -> Result<u64, RowStoreError> {
+        Ok(self.measure_shared_rows(start, end, MEASURED_BYTES_MAX)?.unwrap_or_else(|| {
+            let version = self.latest.tree.current_version();
+            let files = version.iter_tables().map(|table| &table.metadata);
+            files
+                .filter(|file| file.key_range.min()[..] < end[..] && start[..] <= file.key_range.max()[..])
+                .map(|file| file.file_size)
+                .sum()
+        }))
+    }
+
+    /// Returns the size of the shared tree's rows in a range, or `None` if it exceeds `bytes_max`.
+    pub(super) fn measure_shared_rows(
+        &self,
+        start: &Key,
+        end: &Key,
+        bytes_max: u64,
+    ) -> Result<Option<u64>, RowStoreError> {
         let mut bytes = 0;
         for guard in self.latest.range(&start[..]..&end[..]) {
             let (key, value) = guard.into_inner().map_err(self.store_error("read"))?;
             bytes += (key.len() + value.len()) as u64;
-            if bytes > MEASURED_BYTES_MAX {
-                let version = self.latest.tree.current_version();
-                let files = version.iter_tables().map(|table| &table.metadata);
-                return Ok(files
-                    .filter(|file| {
-                        file.key_range.min()[..] < end[..] && start[..] <= file.key_range.max()[..]
-                    })
-                    .map(|file| file.file_size)
-                    .sum());
+            if bytes > bytes_max {
+                return Ok(None);
             }
         }
-        Ok(bytes)
+        Ok(Some(bytes))
     }
 }
 
 impl RowWriter {
-    /// Deletes the SSTables that lie within a dead range. Unlike a compaction, this reads and writes no rows. An older
+    /// Deletes the shared tree's SSTables that lie within a dead range. Unlike a compaction, this reads and writes no rows. An older
     /// version that reappears from another file is dead too.
     pub(crate) fn drop_dead_files(&mut self) -> Result<(), RowStoreError> {
         let (dead, tree) = (self.store.dead_ranges(), &self.store.latest.tree);
@@ -93,7 +115,7 @@ impl RowWriter {
             if dead.covers(first, last) {
                 tree.drop_range(&first[..]..=&last[..])
                     .map_err(|error| self.store.store_error("trim")(error.into()))?;
-                self.garbage.purgeable = self.garbage.purgeable.saturating_sub(table.metadata.file_size);
+                self.garbage.remove(None, table.metadata.file_size);
             }
         }
         Ok(())

@@ -4,6 +4,7 @@
 //! export is a new row store with only the newest version of each live row. It needs no tombstones, because a
 //! volume restored from it has no earlier votes, readers or peers.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -60,25 +61,34 @@ fn rewrite_live_rows<E: Into<Box<dyn Error + Send + Sync>>>(
     source.restore_files(work)?;
     let (old, _old_writer) = RowStore::open(&work.join("rows"))?;
     let (new, mut writer) = RowStore::open(&work.join("live"))?;
+    for index in old.row_trees().into_iter().filter_map(|(tree, _)| tree) {
+        writer.create_tree(index)?;
+    }
     let mut rows = old.scan((&Key::new(), None), false, usize::MAX)?;
     assert!(rows.limit_key.is_none(), "a store that was just opened has no rows in memory");
-    let mut ingestion = new.latest.start_ingestion().map_err(new.store_error("change"))?;
+    let (trees, failed) = (new.row_trees(), new.store_error("change"));
+    let mut ingestions = BTreeMap::new();
+    for (tree, keyspace) in &trees {
+        ingestions.insert(*tree, keyspace.start_ingestion().map_err(&failed)?);
+    }
     while let Some(row) = rows.next_row()? {
         let mut row = row.into_newest();
         let Some(RowVersion { ver, value: Some(value) }) = row.versions.pop() else { continue };
         if let Some(value) = filter(&row.key, value).map_err(|error| ExportError::Filter(error.into()))? {
             let version = encode(&RowVersion { ver, value: Some(value) });
-            ingestion.write(&row.key[..], &version[..]).map_err(new.store_error("change"))?;
+            let ingestion =
+                ingestions.get_mut(&new.tree_id_of(&row.key)).expect("each tree has an ingestion");
+            ingestion.write(&row.key[..], &version[..]).map_err(&failed)?;
         }
     }
-    ingestion.finish().map_err(new.store_error("change"))?;
+    ingestions.into_values().try_for_each(|ingestion| ingestion.finish()).map_err(&failed)?;
     let end: Vec<ChangeFeedItem> =
         rows.at.iter().map(|(writer_slot, to)| ChangeFeedItem::Advance { writer_slot, to }).collect();
     writer.apply(&end, &rows.at);
     writer.finish_copy(&rows.at)?;
     let manifest = BackupManifest {
         format: BACKUP_FORMAT,
-        rows_format: format_versions::PURGED_ROWS_FORMAT,
+        rows_format: if trees.len() > 1 { ROWS_FORMAT } else { format_versions::PURGED_ROWS_FORMAT },
         ..source.manifest().clone()
     };
     Ok(base_backup::write_base_backup(writer.capture_files()?, manifest, into)?)

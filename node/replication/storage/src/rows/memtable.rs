@@ -21,6 +21,7 @@ use smallvec::SmallVec;
 
 use super::memtable_key::MemtableKey;
 use super::quarantine::Quarantine;
+use super::trees::DroppedRange;
 use super::version_bytes;
 
 /// Number of writes applied before the lock is released to waiting readers.
@@ -67,8 +68,8 @@ struct MemtableState {
     flushing: Option<FrozenMemtable>,
     bytes: usize,
     copying: bool,
-    /// The first and last key of a range in which everything in the LSM tree is garbage and must be ignored.
-    dropping: Option<(Key, Key)>,
+    /// A range in which everything in one LSM tree is garbage and must be ignored.
+    dropping: Option<DroppedRange>,
     quarantine: Quarantine,
 }
 
@@ -93,7 +94,7 @@ pub(super) struct MemtableRange {
     pub(super) at: VersionVector,
     pub(super) complete_from: VersionVector,
     pub(super) copying: bool,
-    pub(super) dropping: Option<(Key, Key)>,
+    pub(super) dropping: Option<DroppedRange>,
     pub(super) snapshot: Snapshot,
     /// The rows, in scan order.
     pub(super) rows: Vec<(Key, VersionChain)>,
@@ -185,10 +186,10 @@ impl Memtable {
     pub(super) fn is_copying(&self) -> bool {
         self.0.read().copying
     }
-    pub(super) fn set_range_being_dropped(&self, range: Option<(Key, Key)>) {
+    pub(super) fn set_range_being_dropped(&self, range: Option<DroppedRange>) {
         self.0.write().dropping = range;
     }
-    pub(super) fn dropping(&self) -> Option<(Key, Key)> {
+    pub(super) fn dropping(&self) -> Option<DroppedRange> {
         self.0.read().dropping.clone()
     }
     /// Runs `inspect` on the active memtable under the read lock. Only the writer thread may call this, so

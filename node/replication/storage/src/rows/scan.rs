@@ -1,13 +1,15 @@
-//! Ordered range scans that merge the memtable and the LSM tree.
+//! Ordered range scans that merge the memtable and the LSM trees.
+
+use std::cmp::Ordering;
 
 use bytes::BytesMut;
-use fjall::{Readable, Snapshot};
+use fjall::{Readable, UserKey, UserValue};
 use node_core::ids::{Height, Key, KeyVersion, TxnId, VersionVector};
-use node_core::storable::is_key_storable;
-use node_core::wire::{RowVersion, RowVersions};
+use node_core::wire::{BlockRowsBuilder, RowVersion, RowVersions, decode_live_version};
 
 use super::memtable::{MemtableRange, VersionChain};
-use super::{RowStore, RowStoreError, decode, decode_shared, keys};
+use super::trees::StoredRows;
+use super::{RowStore, RowStoreError, VERSION_BYTES, decode, decode_shared, keys};
 
 /// The size of the allocations that consecutive scanned rows share.
 const ROW_BUFFER_BYTES: usize = 8 << 10;
@@ -23,13 +25,10 @@ pub(super) struct RangeScan<'a> {
     /// Whether all rows are being copied from another storage node. The LSM tree may then hold versions newer
     /// than `at`, and the scan returns them.
     copying: bool,
-    /// A key range whose SSTables are being deleted. The scan ignores the LSM tree within it.
-    dropping: Option<(Key, Key)>,
-    snapshot: Snapshot,
     reverse: bool,
     memory: std::iter::Peekable<std::vec::IntoIter<(Key, VersionChain)>>,
-    stored: Option<fjall::Iter>,
-    next_stored: Option<(Key, RowVersion)>,
+    stored: StoredRows,
+    next_stored: Option<(UserKey, UserValue)>,
     row_buffer: BytesMut,
 }
 
@@ -60,6 +59,7 @@ impl RowStore {
     ) -> Result<RangeScan<'_>, RowStoreError> {
         // Clamp the end, so that an empty range does not start after its end.
         let end = end.map(|end| end.max(start).clone());
+        let trees = self.index_trees.read();
         let part = self.memtable.read_range(&self.db, (start, end.as_ref()), reverse, bytes_max);
         let MemtableRange { at, complete_from, copying, dropping, snapshot, rows, limit_key } = part;
         let (from, to) = match (&limit_key, reverse) {
@@ -67,32 +67,18 @@ impl RowStore {
             (Some(limit_key), true) => (limit_key, end.as_ref()),
             (None, _) => (start, end.as_ref()),
         };
-        let range = keys::clamp_range(from, to.map(|to| &to[..]));
-        // A range must seek in every SSTable that overlaps it, whereas a single key can use their Bloom filters.
-        let is_single_key =
-            to.and_then(|to| to.strip_suffix(&[0])) == Some(&from[..]) && is_key_storable(from);
-        let (stored, next_stored) = if is_single_key {
-            let value = snapshot.get(&self.latest, from).map_err(self.store_error("read"))?;
-            (
-                None,
-                value.map(|value| decode("row", &value)).transpose()?.map(|version| (from.clone(), version)),
-            )
-        } else {
-            (range.map(|range| snapshot.range::<&[u8], _>(&self.latest, range)), None)
-        };
-        let memory = rows.into_iter().peekable();
+        let stored = StoredRows::new((&self.latest, &trees), snapshot, (from, to), reverse, dropping);
+        drop(trees);
         let mut scan = RangeScan {
             store: self,
             at,
             complete_from,
             limit_key,
             copying,
-            dropping,
-            snapshot,
             reverse,
-            memory,
+            memory: rows.into_iter().peekable(),
             stored,
-            next_stored,
+            next_stored: None,
             row_buffer: BytesMut::new(),
         };
         scan.advance()?;
@@ -102,42 +88,48 @@ impl RowStore {
 
 impl RangeScan<'_> {
     fn advance(&mut self) -> Result<(), RowStoreError> {
-        let Some(stored) = &mut self.stored else { return Ok(()) };
-        let next = if self.reverse { stored.next_back() } else { stored.next() };
-        self.next_stored = match next {
-            Some(guard) => {
-                let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-                let length = key.len() + value.len();
-                if self.row_buffer.capacity() < length {
-                    self.row_buffer = BytesMut::with_capacity(length.max(ROW_BUFFER_BYTES));
-                }
-                let [key, value] = [key, value].map(|part| {
-                    self.row_buffer.extend_from_slice(&part);
-                    self.row_buffer.split().freeze()
-                });
-                Some((key, decode_shared("row", value)?))
-            }
-            None => None,
-        };
+        self.next_stored = self.stored.next_row().map_err(self.store.store_error("read"))?;
         Ok(())
+    }
+    /// Adds the next row of a forward scan to `rows` and returns its size, if the row is in the LSM tree, and has
+    /// the same version in every snapshot from `oldest` on. Most rows are, and they need no allocation.
+    pub(super) fn pack_settled_row(
+        &mut self,
+        oldest: &VersionVector,
+        rows: &mut BlockRowsBuilder,
+    ) -> Result<Option<usize>, RowStoreError> {
+        let Some((key, value)) = &self.next_stored else { return Ok(None) };
+        let is_next = self.memory.peek().is_none_or(|(other, _)| key[..] < other[..]);
+        let version =
+            decode_live_version(value).filter(|(ver, _)| oldest.sees(ver.txn) && self.at.sees(ver.txn));
+        let Some((ver, value)) = version.filter(|_| is_next) else { return Ok(None) };
+        rows.push_version(key, ver, value);
+        let bytes = key.len() + VERSION_BYTES + value.len();
+        self.advance().map(|()| Some(bytes))
     }
     /// Returns the next row, or `None` at the end of the range or at `limit_key`.
     pub(super) fn next_row(&mut self) -> Result<Option<ScannedRow>, RowStoreError> {
         loop {
-            let first = match (self.memory.peek(), &self.next_stored) {
+            let order = match (self.memory.peek(), &self.next_stored) {
                 (None, None) => return Ok(None),
-                (Some((key, _)), None) => key,
-                (None, Some((key, _))) => key,
-                (Some((a, _)), Some((b, _))) if self.reverse => a.max(b),
-                (Some((a, _)), Some((b, _))) => a.min(b),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some((a, _)), Some((b, _))) if self.reverse => b[..].cmp(a),
+                (Some((a, _)), Some((b, _))) => a[..].cmp(b),
             };
-            let key = first.clone();
-            let mut versions =
-                self.memory.next_if(|(next, _)| *next == key).map(|(_, chain)| chain).unwrap_or_default();
-            if let Some((_, stored)) = self.next_stored.take_if(|(next, _)| *next == key) {
-                if self.dropping.as_ref().is_some_and(|(first, last)| (first..=last).contains(&&key)) {
-                    // Ignore the stored row: it is garbage, even if its tombstone has already been removed.
-                } else if self.copying || self.at.sees(stored.ver.txn) {
+            let (mut key, mut versions) = self.memory.next_if(|_| order.is_le()).unwrap_or_default();
+            if let Some((stored_key, value)) = self.next_stored.take_if(|_| order.is_ge()) {
+                let length = stored_key.len() + value.len();
+                if self.row_buffer.capacity() < length {
+                    self.row_buffer = BytesMut::with_capacity(length.max(ROW_BUFFER_BYTES));
+                }
+                let [stored_key, value] = [stored_key, value].map(|part| {
+                    self.row_buffer.extend_from_slice(&part);
+                    self.row_buffer.split().freeze()
+                });
+                key = stored_key;
+                let stored: RowVersion = decode_shared("row", value)?;
+                if self.copying || self.at.sees(stored.ver.txn) {
                     insert_version(&mut versions, stored);
                 } else if versions.is_empty() {
                     versions.extend(self.previous_visible_version(&key)?);
@@ -155,7 +147,7 @@ impl RangeScan<'_> {
         &self,
         key: &Key,
     ) -> impl Iterator<Item = Result<(TxnId, RowVersion), RowStoreError>> {
-        let stored = self.snapshot.prefix(&self.store.history, keys::history_prefix(key));
+        let stored = self.stored.snapshot().prefix(&self.store.history, keys::history_prefix(key));
         stored.map(move |guard| {
             let value = guard.value().map_err(self.store.store_error("read"))?;
             decode("old row", &value)

@@ -4,6 +4,7 @@ use fjall::UserKey;
 use node_core::ids::Key;
 use node_core::wire::RowVersion;
 
+use super::trees::StoredRows;
 use super::{RowStore, RowStoreError, decode};
 
 /// Maximum number of rows that a sequential scan skips to reach a key. This costs about as much as one point
@@ -26,7 +27,7 @@ pub(super) struct SortedLookup<'a> {
 }
 
 struct SequentialScan {
-    rows: fjall::Iter,
+    rows: StoredRows,
     ahead: Option<(UserKey, UserKey)>,
     /// Whether the scan has served any lookup besides the one that started it.
     useful: bool,
@@ -49,10 +50,9 @@ impl<'a> SortedLookup<'a> {
         }
         if self.point_lookups_left > 0 {
             self.point_lookups_left -= 1;
-            return self.store.get(&self.store.latest, key, "row");
+            return self.store.with_tree_of(key, |tree| self.store.get(tree, key, "row"));
         }
-        let mut scan =
-            SequentialScan { rows: self.store.latest.range(&key[..]..), ahead: None, useful: false };
+        let mut scan = SequentialScan { rows: self.store.stored_rows(key, None), ahead: None, useful: false };
         scan.advance(self.store)?;
         self.scan.insert(scan).row(key)
     }
@@ -60,8 +60,7 @@ impl<'a> SortedLookup<'a> {
 
 impl SequentialScan {
     fn advance(&mut self, store: &RowStore) -> Result<(), RowStoreError> {
-        self.ahead =
-            self.rows.next().map(fjall::Guard::into_inner).transpose().map_err(store.store_error("read"))?;
+        self.ahead = self.rows.next_row().map_err(store.store_error("read"))?;
         Ok(())
     }
     /// Advances to the first row at or after `key`. Returns false if that is too far ahead.

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use node_core::ids::{Epoch, Height, Seq};
 use node_core::storable::KEY_BYTES_MAX;
 use node_core::txn::{Txn, Write};
+use node_core::wire::{BlockRequest, RowBlock};
 
 use super::sorted_lookup::SortedLookup;
 use super::*;
@@ -56,8 +57,8 @@ fn read(start: &str, end: Option<&str>) -> BlockRequest {
     }
 }
 
-fn row_keys(block: &RowBlock) -> Vec<&str> {
-    block.rows.iter().map(|row| std::str::from_utf8(&row.key).expect("test keys are text")).collect()
+fn row_keys(block: &RowBlock) -> Vec<Key> {
+    block.rows.to_vec().into_iter().map(|row| row.key).collect()
 }
 
 struct TestRowStore {
@@ -102,7 +103,7 @@ fn applied_rows_are_readable_and_survive_reopening() {
         );
         assert_eq!(latest("c"), None);
         let block = store.read_block(&read("", None)).expect("read");
-        let values: Vec<_> = block.rows.iter().map(|row| row.versions[0].value.clone()).collect();
+        let values: Vec<_> = block.rows.to_vec().iter().map(|row| row.versions[0].value.clone()).collect();
         assert_eq!((values, block.at), (vec![Some(key("one")), None], vector(&[(0, 2)])));
     };
     let mut rows = TestRowStore::open();
@@ -122,7 +123,8 @@ fn block_contains_all_versions_visible_from_its_vector() {
     }
     for from in 0..=5 {
         let block = rows.read(BlockRequest { from: vector(&[(0, from)]), ..read("", None) });
-        let heights: Vec<u64> = block.rows[0].versions.iter().map(|version| version.ver.height.0).collect();
+        let heights: Vec<u64> =
+            block.rows.to_vec()[0].versions.iter().map(|version| version.ver.height.0).collect();
         let oldest = from.max(1);
         assert_eq!(heights, (oldest..=5).rev().collect::<Vec<_>>(), "from {from}");
     }
@@ -136,10 +138,10 @@ fn versions_below_the_low_water_mark_are_removed_and_no_others() {
     }
     rows.apply(&[], &[(0, 3)]);
     let from = |seq| BlockRequest { from: vector(&[(0, seq)]), ..read("", None) };
-    assert_eq!(rows.read(from(3)).rows[0].versions.len(), 3);
+    assert_eq!(rows.read(from(3)).rows.to_vec()[0].versions.len(), 3);
     let mut rows = rows.reopen();
     rows.apply(&[], &[(0, 5)]);
-    assert_eq!(rows.read(from(5)).rows[0].versions.len(), 1);
+    assert_eq!(rows.read(from(5)).rows.to_vec()[0].versions.len(), 1);
     // A read of an older snapshot fails, even after a restart, instead of returning incomplete data.
     let rows = rows.reopen();
     assert!(matches!(rows.store.read_block(&from(4)), Err(RowStoreError::SnapshotTooOld)));
@@ -150,7 +152,7 @@ fn versions_below_the_low_water_mark_are_removed_and_no_others() {
         "the beginning is older still"
     );
     let copy = rows.read(BlockRequest { newest: true, ..everything });
-    assert_eq!(copy.rows[0].versions.len(), 1, "nothing older is wanted");
+    assert_eq!(copy.rows.to_vec()[0].versions.len(), 1, "nothing older is wanted");
 }
 
 #[test]
@@ -160,16 +162,25 @@ fn block_reports_the_range_it_covers() {
     let writes: Vec<_> = names_in.iter().map(|name| (*name, 1, Some("0123456789"))).collect();
     rows.apply(&[put(0, 1, &[], &writes)], &[]);
     let all = rows.read(read("a", None));
-    assert_eq!((row_keys(&all), &all.end), (names_in.to_vec(), &None));
+    assert_eq!((row_keys(&all), &all.end), (names_in.map(key).to_vec(), &None));
     let range = rows.read(read("b", Some("d")));
-    assert_eq!((row_keys(&range), &range.start, &range.end), (vec!["b", "c"], &key("b"), &Some(key("d"))));
+    assert_eq!(
+        (row_keys(&range), &range.start, &range.end),
+        (vec![key("b"), key("c")], &key("b"), &Some(key("d")))
+    );
     let cut = rows.read(BlockRequest { bytes_max: 40, ..read("a", Some("e")) });
-    assert_eq!((row_keys(&cut), &cut.start, &cut.end), (vec!["a", "b"], &key("a"), &Some(key("c"))));
+    assert_eq!(
+        (row_keys(&cut), &cut.start, &cut.end),
+        (vec![key("a"), key("b")], &key("a"), &Some(key("c")))
+    );
     let back = rows.read(BlockRequest { bytes_max: 40, reverse: true, ..read("a", Some("e")) });
-    assert_eq!((row_keys(&back), &back.start, &back.end), (vec!["c", "d"], &key("c"), &Some(key("e"))));
+    assert_eq!(
+        (row_keys(&back), &back.start, &back.end),
+        (vec![key("c"), key("d")], &key("c"), &Some(key("e")))
+    );
     let empty = rows.read(read("x", Some("z")));
     assert_eq!((row_keys(&empty), &empty.start, &empty.end), (vec![], &key("x"), &Some(key("z"))));
-    assert!(rows.read(read("z", Some("a"))).rows.is_empty(), "it begins behind its end");
+    assert!(rows.read(read("z", Some("a"))).rows.to_vec().is_empty(), "it begins behind its end");
 }
 
 #[test]
@@ -181,7 +192,7 @@ fn keys_with_zero_bytes_keep_their_versions_apart() {
         rows.apply(&[put(0, seq, &[], &writes)], &[]);
     }
     let block = rows.read(BlockRequest { from: VersionVector::new(), ..read("", None) });
-    for (row, value) in block.rows.iter().zip(["short", "zero", "one"]) {
+    for (row, value) in block.rows.to_vec().iter().zip(["short", "zero", "one"]) {
         let values: Vec<_> = row.versions.iter().map(|version| version.value.clone()).collect();
         assert_eq!(values, vec![Some(key(value)), Some(key(value))]);
     }
@@ -330,7 +341,7 @@ fn huge_transaction_becomes_visible_atomically() {
     let ChangeFeedItem::Commit(txn) = &large else { panic!("it commits") };
     let seen = |rows: &TestRowStore, reverse: bool| -> Vec<(Key, Option<Key>)> {
         let block = rows.read(BlockRequest { reverse, newest: true, ..read("", None) });
-        block.rows.into_iter().map(|row| (row.key, row.versions[0].value.clone())).collect()
+        block.rows.to_vec().into_iter().map(|row| (row.key, row.versions[0].value.clone())).collect()
     };
     let old = vec![(key("a"), Some(key("old"))), (key("b"), Some(key("old")))];
     let low = vector(&[(0, 1)]);
@@ -361,7 +372,7 @@ fn huge_transaction_becomes_visible_atomically() {
     assert_eq!(seen(&rows, true), new);
     // A snapshot from before the transaction still sees the old rows.
     let block = rows.read(BlockRequest { from: low, ..read("a", Some("b")) });
-    assert_eq!(block.rows[0].versions.last().expect("two").value, Some(key("old")));
+    assert_eq!(block.rows.to_vec()[0].versions.last().expect("two").value, Some(key("old")));
 }
 
 #[test]
@@ -386,7 +397,7 @@ fn huge_transaction_spanning_several_sstables_is_atomic() {
     assert_eq!(calls, 3, "of 80 MiB");
     rows.apply(&[ChangeFeedItem::Advance { writer_slot: WriterSlot(0), to: txn.position() }], &[]);
     let read = rows.read(BlockRequest { newest: true, ..read("row-05", Some("row-06")) });
-    assert_eq!(read.rows[0].versions[0].ver.txn, txn);
+    assert_eq!(read.rows.to_vec()[0].versions[0].ver.txn, txn);
     assert_eq!(rows.store.latest.iter().count(), 20);
 }
 
@@ -423,7 +434,7 @@ fn unstorable_write_is_quarantined_and_others_are_applied() {
     check(&rows, 2);
     assert_eq!(quarantined(&rows), [1, 2].map(|seq| (id(0, seq), longer.len(), false)));
     let old = rows.read(BlockRequest { from: vector(&[(0, 1)]), ..read(&longest, Some(&longer)) });
-    assert_eq!(old.rows[0].versions.len(), 2, "older versions of the longest keys are kept");
+    assert_eq!(old.rows.to_vec()[0].versions.len(), 2, "older versions of the longest keys are kept");
 }
 
 #[test]
@@ -531,9 +542,9 @@ fn captured_files_open_elsewhere_with_the_rows_at_capture_time() {
         "it has no records"
     );
     let block = other.read(BlockRequest { newest: true, ..read("", None) });
-    let newest = |block: &RowBlock| block.rows.iter().map(|row| row.versions[0].ver.txn.seq.0).max();
+    let newest = |block: &RowBlock| block.rows.to_vec().iter().map(|row| row.versions[0].ver.txn.seq.0).max();
     assert_eq!(
-        (block.rows.len() < 300, newest(&block) <= Some(999)),
+        (block.rows.to_vec().len() < 300, newest(&block) <= Some(999)),
         (true, true),
         "as much as fits into a block"
     );

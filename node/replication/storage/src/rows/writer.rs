@@ -1,29 +1,33 @@
-//! The row store's single writer: applies transactions, flushes the memtable, and performs full copies and
-//! repairs.
+//! The row store's single writer: applies transactions, flushes the memtable, and writes transactions
+//! that are too large for it. `copy` has its full copies and repairs.
+
+mod copy;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bytes::BytesMut;
-use fjall::{OwnedWriteBatch, UserKey};
+use fjall::OwnedWriteBatch;
 use node_core::connected_instances::is_version_needed;
-use node_core::ids::{Height, Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
+use node_core::ids::{Height, Key, StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::purge::{PurgeStage, is_purge_floor_version, replaces_purge_floor};
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
-use node_core::wire::{ChangeFeedItem, RowVersion, RowVersions, Wire, WireWriter};
+use node_core::wire::{ChangeFeedItem, RowVersion, Wire, WireWriter};
 
-use crate::format_versions::{PURGED_ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
+use crate::format_versions::ROWS_FORMAT;
 
 use super::compaction::Compaction;
 use super::memtable::{FrozenMemtable, MemtableData};
 use super::purge::{GarbageEstimate, TOMBSTONE_BYTES};
 use super::retention::{RetainedTxnRecordGroup, to_version_vector};
 use super::sorted_lookup::SortedLookup;
+use super::tree_moves::SharedIndexes;
+use super::trees::IndexId;
 use super::{
-    META_APPLIED, META_COMPLETE_FROM, META_FORMAT, META_GARBAGE, META_PURGED, META_QUARANTINE, META_REACHED,
-    META_RETAINED_FROM, Quarantine, QuarantinedWrite, RETAINED_BYTES, RowStore, RowStoreError,
-    VALUE_HEADER_BYTES_MAX, decode, encode, keys, version_bytes,
+    META_APPLIED, META_COMPLETE_FROM, META_FORMAT, META_QUARANTINE, META_REACHED, META_RETAINED_FROM,
+    Quarantine, QuarantinedWrite, RETAINED_BYTES, RowStore, RowStoreError, TreeId, VALUE_HEADER_BYTES_MAX,
+    decode, encode, keys, version_bytes,
 };
 
 /// The memtable is flushed once it reaches this size.
@@ -95,6 +99,7 @@ pub(crate) struct RowWriter {
     /// Bytes of transaction records that have been dropped since obsolete record files were last deleted.
     pub(super) untrimmed: u64,
     pub(super) garbage: GarbageEstimate,
+    pub(super) shared_indexes: SharedIndexes,
     /// If set, a flush has been deferred until every snapshot in use includes this version vector.
     deferred: Option<VersionVector>,
     dirty: bool,
@@ -107,13 +112,15 @@ impl RowWriter {
         let (applied, retained_from) = (store.memtable.applied(), store.memtable.retained_from());
         let (durable, reached) =
             (store.durable_version_vector()?, store.read_meta(META_REACHED, "reached vector")?);
-        let mut garbage = GarbageEstimate::default();
-        garbage.add(&durable, store.read_meta(META_GARBAGE, "amount of garbage")?);
+        let (garbage, mut shared_indexes) =
+            (GarbageEstimate::load(&store, &durable)?, SharedIndexes::default());
+        shared_indexes.may_separate = store.read_meta::<u32>(META_FORMAT, "format")? >= ROWS_FORMAT;
         let noted: Vec<(WriterSlot, StreamPosition)> = store.read_meta(META_RETAINED_FROM, "retention")?;
         *store.purged.records.write() = to_version_vector(&noted);
         let mut writer = RowWriter {
             compaction: None,
             garbage,
+            shared_indexes,
             deferred: None,
             low: VersionVector::new(),
             reached,
@@ -248,9 +255,8 @@ impl RowWriter {
             self.persist_max_written_position()?;
             self.store.memtable.mark_written_directly(txn);
         }
-        let (latest, quarantine) = (self.store.latest.clone(), self.store.quarantine());
-        let mut ingestion = latest.start_ingestion().map_err(self.store.store_error("change"))?;
-        let (mut bytes, mut deleted, mut complete) = (0, 0, false);
+        let (quarantine, mut rows, mut deletions) = (self.store.quarantine(), Vec::new(), Vec::new());
+        let (mut bytes, mut complete) = (0, false);
         while bytes < HUGE_TABLE_BYTES && !complete {
             let part = next_batch()?;
             complete = part.is_empty();
@@ -275,23 +281,26 @@ impl RowWriter {
                     Some(stored) => {
                         self.add_superseded_version(&mut batch, &write.key, &stored, txn);
                         if version.value.is_none() {
-                            deleted += 2 * write.key.len() + version_bytes(&stored) + TOMBSTONE_BYTES;
+                            let garbage = 2 * write.key.len() + version_bytes(&stored) + TOMBSTONE_BYTES;
+                            deletions.push((rows.len(), garbage as u64));
                         }
                     }
                     None => {}
                 }
-                let value = encode(&version);
-                if !self.ingest(txn, &write.key, || ingestion.write(&write.key[..], &value[..]))? {
-                    return Ok(SstableWriteProgress::Restart);
-                }
-                bytes += write.key.len() + value.len();
+                bytes += write.key.len() + version_bytes(&version);
+                rows.push((write.key, version));
             }
             batch.commit().map_err(self.store.store_error("change"))?;
         }
-        ingestion.finish().map_err(self.store.store_error("change"))?;
-        if self.purge_stage() == PurgeStage::Active {
-            self.garbage.add(&self.reached, deleted as u64);
+        self.separate_large_indexes(rows.iter().map(|(key, version)| (key, version_bytes(version))))?;
+        if !self.write_rows(&rows.iter().map(|(key, version)| (key, Some(version))).collect::<Vec<_>>())? {
+            return Ok(SstableWriteProgress::Restart);
         }
+        let mut deleted: BTreeMap<TreeId, u64> = BTreeMap::new();
+        for (position, bytes) in deletions.into_iter().filter(|_| self.purge_stage() == PurgeStage::Active) {
+            *deleted.entry(self.store.tree_id_of(&rows[position].0)).or_default() += bytes;
+        }
+        deleted.into_iter().for_each(|(tree, bytes)| self.garbage.add(&self.reached, tree, bytes));
         self.dirty = true;
         if !complete {
             return Ok(SstableWriteProgress::Partial);
@@ -357,10 +366,11 @@ impl RowWriter {
     fn flush(&mut self, table: &MemtableData, applied: &VersionVector) -> Result<(), RowStoreError> {
         self.reached.join(applied);
         self.persist_max_written_position()?;
+        self.separate_large_indexes(table.rows().map(|(key, chain)| (key, version_bytes(&chain[0]))))?;
         let deleted = if self.purge_stage() == PurgeStage::Active {
             self.store.estimate_deleted_bytes(table)?
         } else {
-            0
+            BTreeMap::new()
         };
         let (superseded, overtaken) = self.write_history(table)?;
         let mut records = Vec::with_capacity(table.txns.len());
@@ -373,15 +383,15 @@ impl RowWriter {
                 .map_err(self.store.store_error("change"))?;
         }
         ingestion.finish().map_err(self.store.store_error("change"))?;
-        // If a row cannot be written, it is quarantined and all other rows are written again.
-        while !self.write_latest_versions(table, &overtaken)? {}
+        let newest = table.rows().filter(|(key, _)| !overtaken.contains(*key));
+        self.write_storable_rows(newest.map(|(key, chain)| (key, Some(&chain[0]))).collect())?;
 
         for (txn, bytes) in records {
             self.track_retained_record(txn, bytes);
         }
         let mut batch = self.store.db.batch();
-        self.garbage.add(applied, deleted);
-        batch.insert(&self.store.meta, META_GARBAGE, &encode(&self.garbage.total())[..]);
+        deleted.into_iter().for_each(|(tree, bytes)| self.garbage.add(applied, tree, bytes));
+        self.garbage.store(&mut batch, &self.store.meta);
         batch.insert(&self.store.meta, META_APPLIED, &encode(applied)[..]);
         let complete_from = self.store.memtable.complete_from();
         batch.insert(&self.store.meta, META_COMPLETE_FROM, &encode(&complete_from)[..]);
@@ -397,25 +407,41 @@ impl RowWriter {
         self.enforce_retention_limit()
     }
 
-    /// Writes the newest version of each row. Returns false if the LSM tree failed on a row, which is now
-    /// quarantined.
-    fn write_latest_versions(
-        &self,
-        table: &MemtableData,
-        overtaken: &HashSet<Key>,
-    ) -> Result<bool, RowStoreError> {
-        let failed: HashSet<Key> = self.store.quarantine().failed_keys().collect();
-        let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
-        let mut value = BytesMut::new();
-        let left_out = |key: &Key| overtaken.contains(key) || failed.contains(key);
-        for (key, chain) in table.rows().filter(|(key, _)| !left_out(key)) {
-            value.clear();
-            chain[0].put(&mut WireWriter::new(&mut value));
-            if !self.ingest(chain[0].ver.txn, key, || ingestion.write(&key[..], &value[..]))? {
-                return Ok(false);
+    /// Like [`RowWriter::write_rows`]. If a row cannot be written, it is quarantined and all others are written again.
+    fn write_storable_rows(&self, mut rows: Vec<(&Key, Option<&RowVersion>)>) -> Result<(), RowStoreError> {
+        loop {
+            let failed: HashSet<Key> = self.store.quarantine().failed_keys().collect();
+            rows.retain(|(key, _)| !failed.contains(*key));
+            if self.write_rows(&rows)? {
+                return Ok(());
             }
         }
-        ingestion.finish().map_err(self.store.store_error("change"))?;
+    }
+
+    /// Writes sorted rows as one SSTable for each tree. A row without a version is removed. Returns false if a tree
+    /// failed on a row, which is now quarantined. Some of the other rows may have been written.
+    fn write_rows(&self, rows: &[(&Key, Option<&RowVersion>)]) -> Result<bool, RowStoreError> {
+        let mut by_tree: BTreeMap<TreeId, Vec<_>> = BTreeMap::new();
+        for index in rows.chunk_by(|(a, _), (b, _)| IndexId::of(a) == IndexId::of(b)) {
+            by_tree.entry(self.store.tree_id_of(index[0].0)).or_default().push(index);
+        }
+        let (failed, mut value) = (self.store.store_error("change"), BytesMut::new());
+        for indexes in by_tree.into_values() {
+            let tree = self.store.with_tree_of(indexes[0][0].0, Clone::clone);
+            let mut ingestion = tree.start_ingestion().map_err(&failed)?;
+            for (key, version) in indexes.into_iter().flatten() {
+                let Some(version) = version else {
+                    ingestion.write_tombstone(&key[..]).map_err(&failed)?;
+                    continue;
+                };
+                value.clear();
+                version.put(&mut WireWriter::new(&mut value));
+                if !self.ingest(version.ver.txn, key, || ingestion.write(&key[..], &value[..]))? {
+                    return Ok(false);
+                }
+            }
+            ingestion.finish().map_err(&failed)?;
+        }
         Ok(true)
     }
 
@@ -543,152 +569,7 @@ impl RowWriter {
         remove(&mut keys)
     }
 
-    /// Discards all data in order to copy all rows from another storage node, as of the version vector `base`
-    /// or later.
-    pub(crate) fn begin_copy(&mut self, base: &VersionVector) -> Result<(), RowStoreError> {
-        self.await_compaction()?;
-        // Suspend purging until the copy is complete, because a copied row may be older than a local
-        // tombstone.
-        *self.store.purged.tombstones.write() = VersionVector::new();
-        *self.store.purged.dead_ranges.write() = Default::default();
-        *self.store.purged.records.write() = base.clone();
-        (self.garbage, self.deferred) = (GarbageEstimate::default(), None);
-        for keyspace in [&self.store.latest, &self.store.history, &self.store.txns, &self.store.meta] {
-            keyspace.clear().map_err(self.store.store_error("clear"))?;
-        }
-        self.superseded.clear();
-        self.retained.clear();
-        self.retained_bytes = 0;
-        // This node has no transaction records from before `base`.
-        self.retained_from = base.iter().collect();
-        let mut batch = self.store.db.batch();
-        let format = if self.purge_stage() == PurgeStage::Inactive {
-            UNPURGED_ROWS_FORMAT
-        } else {
-            PURGED_ROWS_FORMAT
-        };
-        batch.insert(&self.store.meta, META_FORMAT, &encode(&format)[..]);
-        if self.purge_stage() == PurgeStage::Active {
-            batch.insert(&self.store.meta, META_PURGED, &encode(&VersionVector::new())[..]);
-        }
-        batch.insert(&self.store.meta, META_APPLIED, &encode(base)[..]);
-        batch.insert(&self.store.meta, META_RETAINED_FROM, &encode(&self.retained_from)[..]);
-        batch.commit().map_err(self.store.store_error("change"))?;
-        self.store.memtable.reset(base.clone(), VersionVector::new(), self.retained_from.clone());
-        self.store.memtable.set_copying(true);
-        self.store.quarantine().reset(Vec::new());
-        self.quarantine = 0;
-        (self.applied, self.durable, self.reached) = (base.clone(), base.clone(), base.clone());
-        self.dirty = true;
-        Ok(())
-    }
-
-    /// Finishes copying all rows from another storage node and makes them durable. Snapshots older than
-    /// `reach`, the version vector that the copy covers, cannot be read on this node.
-    pub(crate) fn finish_copy(&mut self, reach: &VersionVector) -> Result<(), RowStoreError> {
-        self.store.memtable.advance_complete_from(reach);
-        let complete = encode(&self.store.memtable.complete_from());
-        self.store
-            .meta
-            .insert(META_COMPLETE_FROM, &complete[..])
-            .map_err(self.store.store_error("change"))?;
-        self.dirty = true;
-        self.persist()?;
-        // Raise the purge horizon, because the copied rows lack the tombstones that the source nodes had
-        // purged.
-        self.raise_horizon(&self.durable.clone())?;
-        self.store.memtable.set_copying(false);
-        Ok(())
-    }
-
-    /// Inserts copied rows, given in key order. Stores the newest version of each, unless a newer one is
-    /// already present.
-    pub(crate) fn insert_copied_rows(&mut self, rows: &[RowVersions]) -> Result<(), RowStoreError> {
-        let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Ok(()) };
-        // Few of the copied keys exist locally, so one range scan is cheaper than a lookup per row.
-        let mut here = self.store.latest.range(&first.key[..]..=&last.key[..]);
-        let mut next_here = || -> Result<Option<(UserKey, Height)>, RowStoreError> {
-            let Some(row) = here.next() else { return Ok(None) };
-            let (key, value) = row.into_inner().map_err(self.store.store_error("read"))?;
-            let ver: KeyVersion = decode("row version", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)])?;
-            Ok(Some((key, ver.height)))
-        };
-        let mut have = next_here()?;
-        let mut batch = self.store.db.batch();
-        for row in rows {
-            let Some(newest) = row.versions.first() else { continue };
-            while have.as_ref().is_some_and(|(key, _)| key[..] < row.key[..]) {
-                have = next_here()?;
-            }
-            let newer =
-                |(key, height): &(UserKey, Height)| key[..] == row.key[..] && *height >= newest.ver.height;
-            if !have.as_ref().is_some_and(newer) {
-                batch.insert(&self.store.latest, &row.key[..], &encode(newest)[..]);
-            }
-        }
-        batch.commit().map_err(self.store.store_error("change"))?;
-        self.dirty = true;
-        Ok(())
-    }
-
-    /// Durably replaces rows that differ from those of the majority of storage nodes, and returns how many
-    /// were replaced. If a row has changed since the comparison, only the incorrect old version is replaced.
-    pub(crate) fn repair(&mut self, fixes: &[RowRepair]) -> Result<usize, RowStoreError> {
-        // Flush first, so that only the LSM tree has to be checked.
-        self.persist()?;
-        let mut batch = self.store.db.batch();
-        let (mut count, mut replaced) = (0, BTreeMap::new());
-        for fix in fixes {
-            let current = self.read_latest(&fix.key)?;
-            // A node that purges tombstones compares only live rows with its peers, so an incorrect tombstone
-            // appears as a missing row. A tombstone newer than the expected version is a later deletion, and
-            // is correct.
-            let hidden = |current: &RowVersion| {
-                let older =
-                    fix.expected.as_ref().is_some_and(|expected| current.ver.height <= expected.ver.height);
-                self.purge_stage() == PurgeStage::Active
-                    && fix.found.is_none()
-                    && current.value.is_none()
-                    && older
-            };
-            if current == fix.found || current.as_ref().is_some_and(hidden) {
-                replaced.insert(&fix.key, fix.expected.as_ref());
-                count += 1;
-            } else if let (Some(found), Some(expected)) = (&fix.found, &fix.expected) {
-                let key = keys::history_key(&fix.key, found.ver.height);
-                let old: Option<(TxnId, RowVersion)> =
-                    self.store.get(&self.store.history, &key, "old row")?;
-                if let Some((by, version)) = old
-                    && version == *found
-                    && found.ver.height == expected.ver.height
-                {
-                    batch.insert(&self.store.history, &key[..], &encode(&(by, expected.clone()))[..]);
-                    count += 1;
-                }
-            }
-        }
-        batch.commit().map_err(self.store.store_error("change"))?;
-        self.store.sync()?;
-        if replaced.values().any(Option::is_none) {
-            // A row that the peers lack may have a tombstone that they did not send, so raise the purge
-            // horizon as if that tombstone had been purged.
-            self.raise_horizon(&self.durable.clone())?;
-        }
-        // Write directly to an SSTable, because fjall could replay journal entries after a restart and bring
-        // back purged rows. See `compaction_filter::ANCHOR_KEY`.
-        let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
-        for (key, expected) in replaced {
-            let written = match expected {
-                Some(expected) => ingestion.write(&key[..], &encode(expected)[..]),
-                None => ingestion.write_tombstone(&key[..]),
-            };
-            written.map_err(self.store.store_error("change"))?;
-        }
-        ingestion.finish().map_err(self.store.store_error("change"))?;
-        Ok(count)
-    }
-
     pub(super) fn read_latest(&self, key: &Key) -> Result<Option<RowVersion>, RowStoreError> {
-        self.store.get(&self.store.latest, key, "row")
+        self.store.with_tree_of(key, |tree| self.store.get(tree, key, "row"))
     }
 }

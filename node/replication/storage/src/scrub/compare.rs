@@ -125,8 +125,9 @@ impl PeerRowComparer {
             }
             None => return RangeComparisonOutcome::Aborted,
         };
-        let (start, end, local_digest) = (&local.start.clone(), local.end.clone(), digest(&local.rows));
-        let bytes = local.rows.iter().map(row_bytes).sum();
+        let local_rows = local.rows.to_vec();
+        let (start, end, local_digest) = (&local.start.clone(), local.end.clone(), digest(&local_rows));
+        let bytes = local_rows.iter().map(row_bytes).sum();
         let replies = self.query_peers(start, &local, None).await;
         let mut votes: BTreeMap<RangeDigest, usize> = BTreeMap::from([(local_digest, 1)]);
         for digest in replies.values().filter_map(|(digest, _)| *digest) {
@@ -187,11 +188,12 @@ impl PeerRowComparer {
         let Some((_, peer_rows)) = peer_rows.filter(|(_, rows)| digest(rows) == majority) else {
             return RangeComparisonOutcome::Inconclusive(end);
         };
-        let mut fixes = diff_rows(&local.rows, &peer_rows);
+        let local_rows = local.rows.to_vec();
+        let mut fixes = diff_rows(&local_rows, &peer_rows);
         // Skip quarantined rows, which are known to be missing and cannot be stored.
         fixes.retain(|fix| !self.shared.quarantine.has_failed(&fix.key));
         if fixes.is_empty() {
-            return RangeComparisonOutcome::Compared(local.rows.iter().map(row_bytes).sum(), end);
+            return RangeComparisonOutcome::Compared(local_rows.iter().map(row_bytes).sum(), end);
         }
         let wrong = fixes.len();
         let finding = format!(

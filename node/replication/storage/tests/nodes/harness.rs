@@ -284,8 +284,8 @@ impl TestClient {
     pub(crate) async fn rows(&mut self, at_least: VersionVector) -> Vec<(Bytes, Option<Bytes>)> {
         let (mut rows, mut start) = (Vec::new(), Some(Bytes::new()));
         while let Some(from) = start {
-            let mut block = self.block(from, at_least.clone()).await;
-            rows.extend(block.rows.drain(..).map(|row| (row.key, row.versions[0].value.clone())));
+            let block = self.block(from, at_least.clone()).await;
+            rows.extend(block.rows.to_vec().into_iter().map(|row| (row.key, row.versions[0].value.clone())));
             start = block.end;
         }
         rows

@@ -34,10 +34,10 @@ impl DirectConnections {
         match event {
             DirectConnectionEvent::Listening(address) => vec![DirectLinkEvent::Listening(address)],
             DirectConnectionEvent::Up { instance, writer_slot, connection: number, sender } => {
-                let connection =
-                    DirectConnection { number, version: sender.version(), sender, out: BytesMut::new() };
+                let version = sender.version();
+                let connection = DirectConnection { number, version, sender, out: BytesMut::new() };
                 self.0.insert(instance, connection);
-                vec![DirectLinkEvent::Up(instance, writer_slot)]
+                vec![DirectLinkEvent::Up(instance, writer_slot, version)]
             }
             DirectConnectionEvent::Messages { instance, connection, messages }
                 if self.is_current(instance, connection) =>

@@ -22,6 +22,8 @@ use tracing::warn;
 
 use super::SessionChannels;
 
+type BlockReceiver = Receiver<Result<Vec<RowBlock>, String>>;
+
 const DISK_SLICE: Duration = Duration::from_millis(100);
 const REPLICA_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REPLICA_SLICE: Duration = Duration::from_secs(1);
@@ -92,7 +94,7 @@ pub(super) struct ReplicaFaults {
     /// The version of the last catalog row that was read.
     version: Height,
     /// The last read of that row from storage, and when it began.
-    poll: Option<(Instant, Receiver<Result<RowBlock, String>>)>,
+    poll: Option<(Instant, BlockReceiver)>,
 }
 
 impl ReplicaFaults {
@@ -118,7 +120,12 @@ impl ReplicaFaults {
         self.active.as_ref()?;
         if let Some((began, response)) = &self.poll {
             match response.try_recv() {
-                Ok(Ok(block)) => match block.rows.first().and_then(|row| row.versions.first()) {
+                Ok(Ok(blocks)) => match blocks
+                    .iter()
+                    .flat_map(|block| block.rows.to_vec())
+                    .flat_map(|row| row.versions)
+                    .next()
+                {
                     Some(row) => self.on_row(row.ver.height, row.value.as_ref(), name),
                     None => self.active = None,
                 },
@@ -141,6 +148,7 @@ impl ReplicaFaults {
             bytes_max: u32::MAX,
             from: applied.clone(),
             newest: true,
+            more: Vec::new(),
             at_least: applied.clone(),
         };
         Some(SessionRequest::BlockRead(request, sender))

@@ -91,7 +91,7 @@ impl LoggedDdl {
         let tables = self.targets.iter().map(|name| table_key(&name.database, &name.table));
         for key in tables.chain([database_key(&event.database)]) {
             if txn.has_written(&key) {
-                txn.seal(&key)?;
+                txn.seal(&key, None)?;
             }
         }
         let texts = self.texts(txn, &engine.context)?;

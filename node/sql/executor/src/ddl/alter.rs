@@ -177,7 +177,7 @@ impl ChangeSteps for AlterSteps<'_, '_> {
     }
 
     fn adjust(&mut self, txn: &mut dyn StoreTxn, current: &TableDef, new: &mut TableDef) -> SqlResult<()> {
-        delete_partition_rows(txn, new, &self.deleted_rows)?;
+        delete_partition_rows(&**self.executor.store, txn, new, &self.deleted_rows)?;
         self.executor.update_dependents(txn, current, new, self.request)
     }
 
@@ -353,7 +353,11 @@ impl DdlExecutor<'_> {
         // above this instance's counter.
         let used = auto_increment::largest_used_value(old, before, txn, ReadMode::Latest)?;
         let last = used.max(self.store.last_auto_increment(old.id).unwrap_or(0));
-        if last > 0 { Ok(auto_increment::record_used_value(txn, new.id, last)?) } else { Ok(()) }
+        if last > 0 {
+            Ok(auto_increment::record_used_value(&**self.store, txn, new.id, last)?)
+        } else {
+            Ok(())
+        }
     }
 
     /// Carries the counters and statistics over to a table's new definition, gives it its new name, and updates the

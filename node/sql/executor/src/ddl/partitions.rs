@@ -20,7 +20,7 @@ use node_sql_types::schema::partitions::{
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
-use node_store_api::row_store::{Key, ReadMode, StoreTxn};
+use node_store_api::row_store::{Key, ReadMode, RowStore, StoreTxn};
 use node_tables::column_conversion::ColumnConverter;
 use node_tables::definition::TableDef;
 use node_tables::encoding::{decode_row, push_key};
@@ -407,10 +407,15 @@ pub(super) fn deleted_rows_condition(
 }
 
 /// Deletes the rows of dropped or truncated partitions. Their AUTO_INCREMENT values stay used.
-pub(super) fn delete_partition_rows(txn: &mut dyn StoreTxn, table: &TableDef, keys: &[Key]) -> SqlResult<()> {
+pub(super) fn delete_partition_rows(
+    store: &dyn RowStore,
+    txn: &mut dyn StoreTxn,
+    table: &TableDef,
+    keys: &[Key],
+) -> SqlResult<()> {
     if let Some(column) = table.auto_increment_column().filter(|_| !keys.is_empty()) {
         let last = largest_used_value(table, column, txn, ReadMode::Latest)?;
-        record_used_value(txn, table.id, last)?;
+        record_used_value(store, txn, table.id, last)?;
     }
     for key in keys {
         if let Some(row) = txn.get(key, ReadMode::Update)? {

@@ -116,7 +116,7 @@ impl DmlExecutor<'_> {
             for offset in (1..=writers).filter(|offset| *offset != own_offset) {
                 let key = reservation_conflict_key(table.id, offset);
                 txn.put(key.clone(), Bytes::from_static(&[0; 8]))?;
-                txn.seal(&key)?;
+                txn.seal(&key, None)?;
             }
         }
         Ok(())

@@ -414,8 +414,8 @@ impl DmlExecutor<'_> {
             && !state.is_exhausted
             && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?
         {
-            let detail = "another transaction has committed a generated AUTO_INCREMENT value".to_owned();
-            return Err(StoreError::Conflict { detail }.into());
+            let detail = "another transaction has committed a generated AUTO_INCREMENT value";
+            return Err(StoreError::conflict(detail).into());
         }
         state.duplicates += 1;
         if is_upsert { Ok(Some(duplicate)) } else { Err(duplicate.error) }

@@ -19,9 +19,9 @@ use node_tables::definition::TableDef;
 
 use super::{count, row_from_cells, text};
 
-type TablesById = HashMap<u32, Arc<TableDef>>;
+pub(super) type TablesById = HashMap<u32, Arc<TableDef>>;
 
-fn tables_by_id(catalog: &dyn Catalog) -> SqlResult<TablesById> {
+pub(super) fn tables_by_id(catalog: &dyn Catalog) -> SqlResult<TablesById> {
     let mut all = TablesById::new();
     for database in catalog.databases()? {
         let tables = catalog.permanent_tables(&database.name)?;

@@ -21,6 +21,7 @@ use super::store::SessionStore;
 use super::transactions::TransactionState;
 use super::{Session, SessionInterrupt, now_micros};
 use crate::connection::QueryEngine;
+use crate::information_schema::conflicts::{ConflictDescription, describe_conflicts};
 use crate::schema::SchemaCache;
 use crate::virtual_table::SystemTableProvider;
 
@@ -34,6 +35,11 @@ pub struct SessionManager {
 }
 
 impl SessionManager {
+    /// Returns the recent write conflicts with a number above `after`, as the administrator sees them.
+    pub fn conflicts(&self, after: u64) -> SqlResult<Vec<ConflictDescription>> {
+        describe_conflicts(&self.schema.catalog_view_for_login(), after, |_, _| true)
+    }
+
     /// Creates a session manager for a row store.
     pub fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
         instance.store.get_or_init(|| store.clone());

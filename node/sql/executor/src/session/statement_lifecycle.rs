@@ -11,11 +11,12 @@ use node_sql_catalog::session::retry::RetryBudget;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
 use node_sql_parser::lexer::unexpected_parameter_error;
-use node_sql_types::error::{RetryReason, SqlError, SqlResult};
+use node_sql_types::error::{RetryReason, SqlError, SqlResult, WarningLevel};
 
 use super::plan_cache::CachedPlan;
 use super::{ResultSink, Session};
 use crate::connection::{BindValues, with_translate_context};
+use crate::information_schema::conflicts::explain_conflict;
 
 const ER_DATA_OUT_OF_RANGE: u16 = 1690;
 /// Placeholder that functions put in an error message instead of the failing expression.
@@ -63,9 +64,20 @@ impl Session {
         }
         if let Err(error) = &result {
             self.context.session.lock().record_error(error);
+            self.add_conflict_note(error);
         }
         self.record_statement_end(sql, begun, result.as_ref().err());
         result
+    }
+
+    /// Adds the cause of a write conflict to the statement's conditions.
+    fn add_conflict_note(&self, error: &SqlError) {
+        let Some(number) = error.conflict_number else { return };
+        match explain_conflict(&self.schema_view(), &self.context, number) {
+            Ok(Some(note)) => self.context.session.lock().warn(WarningLevel::Note, error.code, note),
+            Ok(None) => {}
+            Err(error) => tracing::debug!(%error, "cannot describe a write conflict"),
+        }
     }
 
     /// Replaces the placeholder in an out-of-range error with the failing expression.

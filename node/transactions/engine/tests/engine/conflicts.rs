@@ -164,7 +164,7 @@ fn a_sealed_row_that_another_instance_has_checked_meanwhile_is_not_deleted() {
         txn.put(key(other), Bytes::from_static(b"x")).expect("it is free");
         let before = txn.savepoint();
         txn.delete(parent.clone()).expect("it is free");
-        txn.seal(parent).expect("it is locked");
+        txn.seal(parent, None).expect("it is locked");
         (txn, before)
     };
     let ((deletion, _), (mut undone, before)) = (delete(&parents[0], 11), delete(&parents[1], 12));

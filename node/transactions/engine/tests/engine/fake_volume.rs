@@ -129,8 +129,44 @@ impl FakeVolumeClient {
     }
 }
 
+fn read_block(state: &FakeVolumeState, request: &BlockRequest) -> RowBlock {
+    let (mut start, mut end) = (request.start.clone(), request.end.clone());
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    let upper = request.end.clone().map_or(Bound::Unbounded, Bound::Excluded);
+    let all = state.rows.range((Bound::Included(request.start.clone()), upper));
+    let all: Box<dyn Iterator<Item = _>> = if request.reverse { Box::new(all.rev()) } else { Box::new(all) };
+    for (key, chain) in all {
+        if bytes >= request.bytes_max as usize {
+            if !request.reverse {
+                end = Some(key.clone());
+            }
+            break;
+        }
+        let mut versions = Vec::new();
+        for version in chain.iter().rev() {
+            bytes += 64 + version.value.as_ref().map_or(0, Bytes::len);
+            versions.push(version.clone());
+            if request.from.sees(version.ver.txn) {
+                break;
+            }
+        }
+        if request.reverse {
+            start = key.clone();
+        }
+        rows.push(RowVersions { key: key.clone(), versions: versions.into() });
+    }
+    if request.reverse {
+        rows.reverse();
+        if bytes < request.bytes_max as usize {
+            start = request.start.clone();
+        }
+    }
+    RowBlock { id: 0, start, end, rows: rows.into_iter().collect(), at: state.vector(), purged: false }
+}
+
 impl Volume for FakeVolumeClient {
-    fn read_block(&self, request: BlockRequest) -> Result<RowBlock, StoreError> {
+    fn read_blocks(&self, request: BlockRequest) -> Result<Vec<RowBlock>, StoreError> {
         self.reads.fetch_add(1, Ordering::SeqCst);
         self.waiting_reads.fetch_add(1, Ordering::SeqCst);
         let mut closed = self.gate.0.lock();
@@ -145,40 +181,7 @@ impl Volume for FakeVolumeClient {
         let state = self.shared.state.lock();
         let at = state.vector();
         assert!(at.covers(&request.at_least) && at.covers(&request.from));
-        let (mut start, mut end) = (request.start.clone(), request.end.clone());
-        let mut rows = Vec::new();
-        let mut bytes = 0;
-        let upper = request.end.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        let all = state.rows.range((Bound::Included(request.start.clone()), upper));
-        let all: Box<dyn Iterator<Item = _>> =
-            if request.reverse { Box::new(all.rev()) } else { Box::new(all) };
-        for (key, chain) in all {
-            if bytes >= request.bytes_max as usize {
-                if !request.reverse {
-                    end = Some(key.clone());
-                }
-                break;
-            }
-            let mut versions = Vec::new();
-            for version in chain.iter().rev() {
-                bytes += 64 + version.value.as_ref().map_or(0, Bytes::len);
-                versions.push(version.clone());
-                if request.from.sees(version.ver.txn) {
-                    break;
-                }
-            }
-            if request.reverse {
-                start = key.clone();
-            }
-            rows.push(RowVersions { key: key.clone(), versions: versions.into() });
-        }
-        if request.reverse {
-            rows.reverse();
-            if bytes < request.bytes_max as usize {
-                start = request.start.clone();
-            }
-        }
-        Ok(RowBlock { id: 0, start, end, rows, at, purged: false })
+        Ok(request.parts().map(|part| read_block(&state, &part)).collect())
     }
 
     fn commit(&self, proposal: Proposal) -> Result<TxnId, CommitError> {

@@ -49,7 +49,7 @@ fn child_conflicts_with_every_other_change() {
         |txn| txn.delete(key(PARENT)).expect("the lock is free"),
         |txn| {
             txn.put(key(PARENT), Bytes::from_static(b"new key")).expect("the lock is free");
-            txn.seal(&key(PARENT)).expect("the row is locked");
+            txn.seal(&key(PARENT), None).expect("the row is locked");
         },
         |txn| txn.put(key(CHILD), Bytes::from_static(b"duplicate")).expect("the lock is free"),
     ];

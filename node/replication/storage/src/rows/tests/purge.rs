@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use node_core::purge::use_purge_floor_as_base;
+use node_core::purge::{PurgeStage, use_purge_floor_as_base};
 
 use super::*;
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::space_reclamation::{Reclaimer, SpaceReclaimInputs};
+
+mod trees;
 
 /// A purging row store with a single writer that treats every tombstone as already purged.
 struct TestVolume {
@@ -89,7 +91,7 @@ impl TestVolume {
         let low = self.low();
         self.rows.writer.apply(&[], &low);
         self.rows.writer.purge_up_to(&low).expect("horizon");
-        self.rows.writer.compact_rows().expect("compaction begins");
+        self.rows.writer.compact_rows(None).expect("compaction begins");
         self.rows.writer.await_compaction().expect("compaction ends");
     }
     /// Simulates a crash, losing all unflushed data.
@@ -109,7 +111,7 @@ impl TestVolume {
                 ..BlockRequest::default()
             };
             let block = self.rows.read(BlockRequest { reverse, bytes_max, ..asked });
-            for row in &block.rows {
+            for row in block.rows.to_vec() {
                 let version = row.versions.iter().find(|version| TestVolume::at(seq).sees(version.ver.txn));
                 seen.extend(version.filter(|it| it.value.is_some()).map(|it| (row.key.clone(), it.ver)));
             }
@@ -218,7 +220,7 @@ fn old_tombstones_are_removed_once_purging_is_active() {
             (stage, noted.to_owned())
         );
         let block = volume.rows.read(BlockRequest { from: volume.low(), ..read("", None) });
-        assert_eq!((block.rows.len(), block.purged), (kept, stage == PurgeStage::Active));
+        assert_eq!((block.rows.to_vec().len(), block.purged), (kept, stage == PurgeStage::Active));
         volume.purge();
         assert_eq!(volume.stored_keys(), kept);
     }
@@ -270,7 +272,7 @@ fn nodes_that_purged_at_different_times_have_the_same_live_rows() {
     assert_eq!(range(&volumes[0], 2, true).map(|rows| rows.len()), Some(1));
     assert_eq!(range(&volumes[0], 2, true), range(&volumes[1], 2, true));
     let newest = volumes[1].rows.read(BlockRequest { newest: true, ..read("", None) });
-    assert_eq!(range(&volumes[0], 3, true), Some(newest.rows));
+    assert_eq!(range(&volumes[0], 3, true), Some(newest.rows.to_vec()));
     assert_eq!(range(&volumes[0], 1, true), None, "the deleted row was there then");
     assert_eq!(range(&volumes[0], 2, false), None, "its tombstones are incomplete");
 }
@@ -284,7 +286,7 @@ fn a_row_whose_tombstone_was_dropped_before_it_stays_deleted_across_a_crash() {
     volume.commit([name('t', 1), name('t', 2)], None);
     volume.flush();
     volume.rows.writer.purge_up_to(&TestVolume::at(2)).expect("horizon");
-    volume.rows.writer.drop_files(&(name('t', 1)..=name('t', 2))).expect("drop");
+    volume.rows.writer.drop_files(None, &(name('t', 1)..=name('t', 2))).expect("drop");
     let uncovered = volume.rows.writer.read_latest(&name('t', 2)).expect("read");
     assert!(uncovered.is_some_and(|version| version.value.is_some()), "only the tombstones' file is gone");
     volume.assert_live_rows_match();
@@ -353,11 +355,11 @@ fn dropping_a_large_table_rewrites_no_other_rows() {
     let mut volume = TestVolume::new(PurgeStage::Active);
     volume.load('s');
     volume.load('u');
-    let live_files = volume.rows.writer.file_ranges();
+    let live_files = volume.rows.writer.file_ranges(None);
     volume.load('t');
     volume.mark_dead('t');
     volume.idle(u64::MAX / 4, &VersionVector::new());
-    let files = volume.rows.writer.file_ranges();
+    let files = volume.rows.writer.file_ranges(None);
     assert!(live_files.iter().all(|file| files.contains(file)), "{files:?}");
     assert_eq!(volume.stored_keys(), 2 * 1024);
     volume.crash().assert_live_rows_match();
@@ -375,7 +377,7 @@ fn dead_range_is_left_out_of_comparisons_and_copies() {
     let at = purged.low();
     copy.rows.writer.begin_copy(&at).expect("begin");
     let block = purged.rows.read(BlockRequest { newest: true, ..read("", None) });
-    copy.rows.writer.insert_copied_rows(&block.rows).expect("copy");
+    copy.rows.writer.insert_copied_rows(&block.rows.to_vec()).expect("copy");
     copy.rows.writer.finish_copy(&at).expect("finish");
     for volume in [purged.crash(), copy] {
         let store = &volume.rows.store;
@@ -385,8 +387,8 @@ fn dead_range_is_left_out_of_comparisons_and_copies() {
         while let Some(start) = next {
             let block = store.read_block_to_compare(&start, 1 << 20).expect("read");
             let other = whole.rows.store.read_range_at(&block.start, block.end.as_ref(), &at, 1 << 20, true);
-            assert_eq!(other.expect("read").as_ref(), Some(&block.rows));
-            compared.extend(block.rows.into_iter().map(|row| row.key));
+            assert_eq!(other.expect("read"), Some(block.rows.to_vec()));
+            compared.extend(block.rows.to_vec().into_iter().map(|row| row.key));
             next = block.end;
         }
         assert!(compared.iter().eq(whole.live.keys()));

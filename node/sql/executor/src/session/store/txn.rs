@@ -163,6 +163,20 @@ impl StoreTxn for SessionTxn {
             self.volume.put_index_entry(key, row)
         }
     }
+    fn load(&mut self, entries: &mut dyn Iterator<Item = (Key, Bytes)>) -> Result<(), StoreError> {
+        let mut entries = entries.peekable();
+        if entries.peek().is_some_and(|(key, _)| is_local_key(key)) {
+            return entries.try_for_each(|(key, value)| self.write_local(key, Some(value)));
+        }
+        self.volume.load(&mut entries)
+    }
+    fn raise_at_commit(&mut self, key: Key, value: Bytes) -> Result<(), StoreError> {
+        if !is_local_key(&key) {
+            return self.volume.raise_at_commit(key, value);
+        }
+        let old = self.get(&key, ReadMode::Latest)?;
+        self.write_local(key, old.max(Some(value)))
+    }
     fn delete(&mut self, key: Key) -> Result<(), StoreError> {
         if is_local_key(&key) { self.write_local(key, None) } else { self.volume.delete(key) }
     }
@@ -185,8 +199,8 @@ impl StoreTxn for SessionTxn {
     fn note_parent_update(&mut self) {
         self.volume.note_parent_update();
     }
-    fn seal(&mut self, key: &Key) -> Result<(), StoreError> {
-        if is_local_key(key) { Ok(()) } else { self.volume.seal(key) }
+    fn seal(&mut self, key: &Key, children: Option<KeyRange>) -> Result<(), StoreError> {
+        if is_local_key(key) { Ok(()) } else { self.volume.seal(key, children) }
     }
     fn intend_write(&mut self, key: &Key) {
         if !is_local_key(key) {
