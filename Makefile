@@ -334,8 +334,15 @@ upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under
 
 bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
 	@bench/run.sh
-	@bench/run.sh --threads 64 --rounds 1 --subjects single,multi,galera,sync \
+	@bench/run.sh --threads 64 --seconds 5 --subjects multi,sync \
 	  --tests oltp_update_index,oltp_write_only,oltp_read_write,oltp_insert --output bench/results-64.md
+
+bench-writers: ## Compare multi-master clusters of 2 to 16 writers
+	@bench/run.sh --threads 16 --seconds 5 --subjects multi,multi-2,multi-4,multi-8,multi-16 --tests oltp_update_index,oltp_insert \
+	  --output bench/writers.md
+
+bench-footprint: ## Measure the memory and disk space that an import of 1 GB needs
+	@bench/footprint.sh
 
 bench-everyday: ## Compare schemas, migrations, imports and queries with MySQL 8.0, at two sizes
 	@bench/everyday.sh

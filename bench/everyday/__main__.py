@@ -1,4 +1,4 @@
-"""Measures the workloads of bench/everyday.sh, and writes its report."""
+"""Measures the workloads of bench/everyday.sh and bench/footprint.sh, and writes their reports."""
 
 import argparse
 import json
@@ -7,6 +7,7 @@ import statistics
 import sys
 from pathlib import Path
 
+from footprint import report_footprint
 from many_clients import connect, connections
 from many_rows import alter, change, dump, load_data, lookups, mysqldump, queries, stream
 from many_tables import cleanup, introspect, migrate, parallel, recreate, schema
@@ -71,16 +72,28 @@ def report(options: argparse.Namespace) -> None:
     print(f"\n{options.machine}")
 
 
+def footprint(options: argparse.Namespace) -> None:
+    port, *pids = options.borealis
+    server = Server(port, options.user, os.environ["MYSQL_PWD"], pids, options.scale, options.files)
+    report_footprint(server, options.data, options.machine)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     commands = parser.add_subparsers(required=True)
-    measuring = commands.add_parser("measure")
+    server_help = "the port, then the process IDs"
+    common = argparse.ArgumentParser(add_help=False)
+    common.add_argument("--borealis", type=int, nargs="+", required=True, help=server_help)
+    common.add_argument("--user", required=True)
+    common.add_argument("--scale", type=float, required=True)
+    common.add_argument("--files", type=Path, required=True)
+    importing = commands.add_parser("footprint", parents=[common])
+    importing.set_defaults(run=footprint)
+    importing.add_argument("--data", type=Path, required=True)
+    importing.add_argument("--machine", required=True)
+    measuring = commands.add_parser("measure", parents=[common])
     measuring.set_defaults(run=measure)
-    for name in "mysql", "borealis":
-        measuring.add_argument(f"--{name}", type=int, nargs="+", required=True, help="the port, then the process IDs")
-    measuring.add_argument("--user", required=True)
-    measuring.add_argument("--scale", type=float, required=True)
-    measuring.add_argument("--files", type=Path, required=True)
+    measuring.add_argument("--mysql", type=int, nargs="+", required=True, help=server_help)
     measuring.add_argument("--groups", nargs="+", choices=GROUPS, required=True)
     reporting = commands.add_parser("report")
     reporting.set_defaults(run=report)
