@@ -61,6 +61,25 @@ fn large_commit_fails_only_transactions_that_share_a_key_with_it() {
 }
 
 #[test]
+fn large_commit_conflicts_with_the_removal_of_a_parent_only_if_it_refers_to_that_parent() {
+    let (_cluster, mut one, mut other) = cluster_with_rows();
+    run(
+        &mut one,
+        "CREATE TABLE child (id INT PRIMARY KEY, u VARCHAR(20), pad TEXT, FOREIGN KEY (u) REFERENCES t (u))",
+    );
+    run(&mut one, "INSERT INTO t (id) VALUES (1)");
+    let children = |offset: u32, parent: &str| {
+        format!("INSERT INTO child SELECT id + {offset}, {parent}, pad FROM t WHERE id > 100")
+    };
+    commit_after(&mut one, "DELETE FROM t WHERE id = 2", &mut other, &children(0, "'u4'"))
+        .expect("another parent");
+    commit_after(&mut one, "UPDATE t SET id = 3 WHERE id = 1", &mut other, &children(10_000, "NULL"))
+        .expect("no parent");
+    let lost = commit_after(&mut one, "DELETE FROM t WHERE id = 6", &mut other, &children(20_000, "'u6'"));
+    assert!(cause(&mut one, &lost).contains("it-1 added a reference to a row that this transaction removed"));
+}
+
+#[test]
 fn writers_that_delete_their_newest_rows_neither_conflict_nor_reuse_ids() {
     let (cluster, one, other) = cluster_with_rows();
     let mut sessions = [one, cluster.connect("it-0"), other];

@@ -124,7 +124,7 @@ pub enum TxnOutcome {
 ///
 /// In single-master mode the vector has one position, which corresponds to Aurora's LSN.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct VersionVector(SmallVec<[(WriterSlot, StreamPosition); 2]>);
+pub struct VersionVector(SmallVec<[(WriterSlot, StreamPosition); 3]>);
 
 impl VersionVector {
     pub fn new() -> VersionVector {
@@ -132,12 +132,11 @@ impl VersionVector {
     }
     /// Returns the writer slot's position, or zero if the slot is absent.
     pub fn get(&self, writer_slot: WriterSlot) -> StreamPosition {
-        let found = self.0.binary_search_by_key(&writer_slot, |entry| entry.0);
-        found.map_or(StreamPosition::default(), |index| self.0[index].1)
+        self.index_of(writer_slot).map_or(StreamPosition::default(), |index| self.0[index].1)
     }
     /// Moves the writer slot forward to `to`. Returns false if it was already there or beyond.
     pub fn advance(&mut self, writer_slot: WriterSlot, to: StreamPosition) -> bool {
-        match self.0.binary_search_by_key(&writer_slot, |entry| entry.0) {
+        match self.index_of(writer_slot) {
             Ok(index) if self.0[index].1 >= to => false,
             Ok(index) => {
                 self.0[index].1 = to;
@@ -148,6 +147,15 @@ impl VersionVector {
                 self.0.insert(index, (writer_slot, to));
                 true
             }
+        }
+    }
+    /// Searches for a slot's entry. Once every writer has committed, the slot's number is its index.
+    fn index_of(&self, writer_slot: WriterSlot) -> Result<usize, usize> {
+        let (entries, number) = (&self.0[..], usize::from(writer_slot.0));
+        match (entries.get(number), entries.last()) {
+            (Some(entry), _) if entry.0 == writer_slot => Ok(number),
+            (_, Some(last)) if last.0 < writer_slot => Err(entries.len()),
+            _ => entries.binary_search_by_key(&writer_slot, |entry| entry.0),
         }
     }
     /// Raises this vector to the least upper bound of both.

@@ -139,8 +139,11 @@ fn lock_reference(
     }
 }
 
-/// Returns the keys among which the children of a parent with these values are found.
+/// Returns the keys among which the children of a parent with these values are found. A NULL has no children.
 fn children_range(parent: &TableDef, child: &ReferencingForeignKey, values: &[Value]) -> KeyRange {
+    if values.iter().any(Value::is_null) {
+        return KeyRange { start: Key::new(), end: Some(Key::new()) };
+    }
     let columns = column_ordinals(&child.table, &child.key().columns);
     match find_supporting_index(&child.table, &columns) {
         Some(index) => ChildSearch::new(child, (index, &columns), parent, values).range,

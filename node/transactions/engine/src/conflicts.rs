@@ -12,6 +12,7 @@ use node_core::txn::Write;
 use node_locks::Mutex;
 use node_locks::runtime;
 use node_store_api::lock_rows::is_lock_key;
+use node_store_api::log_rows::LOG_TABLE;
 use node_store_api::row_store::{ConflictKind, StoreError, WriteConflict};
 
 use super::txn::EngineTxn;
@@ -57,9 +58,11 @@ pub(super) fn base_heights(writes: &[Write]) -> BaseVersionNumbers {
     writes.iter().take(KEYS_MAX).map(|write| (write.key.clone(), before(write))).collect()
 }
 
-/// Returns whether the key is a lock row, or in index 0 of its table, which records used AUTO_INCREMENT values.
+/// Returns whether the key belongs to a hidden table, or to index 0 of a table, which records used AUTO_INCREMENT values.
 fn is_internal_key(key: &[u8]) -> bool {
-    is_lock_key(key) || !is_catalog_key(key) && key.get(4..6) == Some(&[0, 0])
+    is_lock_key(key)
+        || key.starts_with(&LOG_TABLE.to_be_bytes())
+        || !is_catalog_key(key) && key.get(4..6) == Some(&[0, 0])
 }
 
 impl EngineTxn {

@@ -13,6 +13,8 @@ use crate::{CatalogSession, RowBatches};
 /// writes a large, sorted commit directly as a file (RFC 28).
 const SORT_BUFFER_BYTES_MIN: usize = 8 << 20;
 const SORT_BUFFER_BYTES_MAX: usize = 128 << 20;
+/// In multi-master mode, a storage node keeps the keys of a commit in memory while it votes.
+const VOTED_KEYS_MAX: usize = 100_000;
 
 impl CatalogSession<'_> {
     /// Builds the indexes that `new` adds to `old`, which has the same table ID.
@@ -85,6 +87,8 @@ impl CatalogSession<'_> {
 
     /// Commits sorted entries in as few transactions as the limits allow.
     fn load_entries(&self, mut entries: &[(IndexEntry, Key)]) -> SqlResult<()> {
+        let keys_max =
+            if self.transaction(|txn| Ok(txn.has_other_writers()))? { VOTED_KEYS_MAX } else { usize::MAX };
         while !entries.is_empty() {
             self.check_not_killed()?;
             let mut bytes = 0;
@@ -92,8 +96,8 @@ impl CatalogSession<'_> {
                 bytes += entry.key.len() + row_key.len();
                 bytes >= self.limits.index_load_bytes
             };
-            let (batch, rest) =
-                entries.split_at(entries.iter().position(is_full).map_or(entries.len(), |last| last + 1));
+            let count = entries.iter().position(is_full).map_or(entries.len(), |last| last + 1);
+            let (batch, rest) = entries.split_at(count.min(keys_max));
             self.transaction(|txn| {
                 Ok(txn.load(&mut batch.iter().map(|(entry, row_key)| (entry.key.clone(), row_key.clone())))?)
             })?;

@@ -21,7 +21,7 @@ const MAX_BYTES: usize = 64 * 1024;
 const MERGE_ROWS: usize = MAX_ROWS / 2;
 const MERGE_BYTES: usize = MAX_BYTES / 2;
 /// A block is packed again after this many of its rows have been unpacked.
-const REPACK_ROWS: usize = 24;
+const REPACK_ROWS: usize = 48;
 /// Overhead of a separate allocation: the allocator's header and rounding, and the reference count.
 const ALLOCATION_OVERHEAD_BYTES: usize = 48;
 /// Fixed cost of a block: the struct, its tree entry, and its first and last key.

@@ -65,8 +65,11 @@ impl LoadEstimator {
     }
     pub(super) fn on_decided(&mut self, txn: TxnId, now: Duration) {
         let Some((_, proposed)) = self.sample.take_if(|(sampled, _)| *sampled <= txn) else { return };
-        let start = proposed.saturating_sub(now.saturating_sub(proposed));
-        let load: u32 = self.arrivals.iter().filter(|arrived| **arrived >= start).map(|_| LOAD_SCALE).sum();
+        // The commits of a shared round arrive together, so use their rate over several rounds.
+        let window = 2 * now.saturating_sub(proposed);
+        let span = self.arrivals.front().map_or(window, |oldest| now.saturating_sub(*oldest).max(window));
+        let arrivals = self.arrivals.len() as u128 * u128::from(LOAD_SCALE);
+        let load = (arrivals * window.as_micros() / span.as_micros().max(1)) as u32;
         self.average = (3 * self.average + load) / 4;
         self.is_high = self.average >= if self.is_high { STOP_LOAD } else { START_LOAD };
     }

@@ -176,7 +176,11 @@ impl ChunkBuilder {
 
     /// Adds a row of another chunk. `edit` may remove versions of a row that is not simply packed, or all of them.
     pub(crate) fn copy(&mut self, row: ChunkRow<'_>, edit: impl FnOnce(&mut RowVersions)) {
-        if let ChunkRow { unpacked: None, packed: Some(PackedRow { key, ver, value, .. }) } = row {
+        row.packed.iter().for_each(|packed| self.packer.keep_base_of(packed));
+        if let ChunkRow { unpacked: None, packed: Some(packed @ PackedRow { key, ver, value, .. }) } = row {
+            if self.packer.push_unchanged(&packed) {
+                return;
+            }
             let [key_buffer, value_buffer] = &mut self.buffers;
             key.copy_to(key_buffer);
             if !value.0.is_empty() {

@@ -66,13 +66,14 @@ pub(crate) struct PackedRow<'a> {
     pub(crate) key: SplitBytes<'a>,
     pub(crate) ver: KeyVersion,
     pub(crate) value: SplitBytes<'a>,
-    buffer: &'a Bytes,
+    rows: &'a PackedRows,
+    index: usize,
 }
 
 impl PackedRow<'_> {
     pub(crate) fn version(&self, joined: &mut JoinedBytes) -> RowVersion {
         let value = match self.value {
-            SplitBytes([], whole) => self.buffer.slice_ref(whole),
+            SplitBytes([], whole) => self.rows.bytes.slice_ref(whole),
             split => joined.join(split),
         };
         RowVersion { ver: self.ver, value: Some(value) }
@@ -183,7 +184,7 @@ impl PackedRows {
         let seq = Seq(take_relative(&mut row, base.txn.seq.0)?);
         let shared = self.bytes[self.first.value.clone()].get(..take_length(&mut row)?)?;
         let ver = KeyVersion { height, txn: TxnId { writer_slot, epoch, seq } };
-        Some(PackedRow { key, ver, value: SplitBytes(shared, row), buffer: &self.bytes })
+        Some(PackedRow { key, ver, value: SplitBytes(shared, row), rows: self, index })
     }
 
     #[inline]
@@ -254,9 +255,35 @@ pub(crate) struct RowPacker {
     rows: Vec<u8>,
     offsets: Vec<u8>,
     first: FirstRow,
+    /// The version to which the rows will be relative, instead of the first row's.
+    base: Option<KeyVersion>,
 }
 
 impl RowPacker {
+    /// Adds a packed row without encoding it again. Returns false if it is relative to another first row.
+    pub(crate) fn push_unchanged(&mut self, row: &PackedRow<'_>) -> bool {
+        let is_compatible = !self.offsets.is_empty()
+            && self.first.ver == row.rows.first.ver
+            && self.rows[self.first.key.clone()].starts_with(row.key.0)
+            && self.rows[self.first.value.clone()].starts_with(row.value.0);
+        let (true, Ok(offset), Some(encoded)) =
+            (is_compatible, u16::try_from(self.rows.len()), row.rows.encoded_row(row.index))
+        else {
+            return false;
+        };
+        self.rows.extend_from_slice(encoded);
+        self.offsets.extend_from_slice(&offset.to_le_bytes());
+        true
+    }
+
+    /// Prepares for packing the rows of `row`'s buffer again, if `row` is the first one of both.
+    pub(crate) fn keep_base_of(&mut self, row: &PackedRow<'_>) {
+        if row.index == 0 && self.offsets.is_empty() {
+            self.base = Some(row.rows.first.ver);
+            self.rows.reserve(row.rows.bytes.len());
+        }
+    }
+
     /// Adds a row, or returns false if it is too large.
     pub(crate) fn push(&mut self, key: &[u8], ver: KeyVersion, value: &[u8]) -> bool {
         let Ok(offset) = u16::try_from(self.rows.len()) else { return false };
@@ -265,7 +292,7 @@ impl RowPacker {
         }
         let (out, first, is_first) = (&mut self.rows, &mut self.first, self.offsets.is_empty());
         if is_first {
-            first.ver = ver;
+            first.ver = self.base.take().unwrap_or(ver);
         }
         let shared = |base: &[u8], bytes: &[u8]| base.iter().zip(bytes).take_while(|(a, b)| a == b).count();
         let shared_key = shared(&out[first.key.clone()], key);

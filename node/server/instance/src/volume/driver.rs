@@ -44,6 +44,8 @@ use crate::simulated_delays::SharedSimulatedDelays;
 const BATCH_TIME_MAX: Duration = Duration::from_millis(20);
 const BUSY_INTERVAL: Duration = Duration::from_millis(5);
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+/// Minimum interval between updates of a multi-master writer's status.
+const STATUS_INTERVAL: Duration = Duration::from_millis(10);
 /// How often the event loop runs while commits are queued for group commit.
 const GROUP_COMMIT_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -82,6 +84,8 @@ struct VolumeDriver {
     delayed: DelayedReplyQueue,
     tracer: WriteTracer,
     quorum_log: QuorumLossLogger,
+    status_published: Instant,
+    is_status_outdated: bool,
 }
 
 /// Starts the thread that communicates with the storage nodes and passes their updates to the engine. It runs
@@ -145,6 +149,8 @@ pub fn start(
         delayed: DelayedReplyQueue::default(),
         tracer: WriteTracer::default(),
         quorum_log: QuorumLossLogger::new(quorum),
+        status_published: Instant::now(),
+        is_status_outdated: false,
         name: config.name.clone(),
         tier: config.tier,
         mode: config.mode,
@@ -275,6 +281,7 @@ impl VolumeDriver {
         let interval = match self.machine.is_busy() {
             _ if has_queued_commits => GROUP_COMMIT_INTERVAL,
             true => BUSY_INTERVAL,
+            false if self.is_status_outdated => STATUS_INTERVAL,
             false => IDLE_INTERVAL,
         };
         let due = self.machine.next_deadline().map(|at| at.saturating_sub(self.shared.started.elapsed()));
@@ -527,6 +534,19 @@ impl VolumeDriver {
         counters.reproposed.store(self.machine.reproposal_count(), Ordering::Relaxed);
         counters.relayed.store(self.machine.relayed_count(), Ordering::Relaxed);
         counters.direct_links.store(self.machine.direct_link_count() as u64, Ordering::Relaxed);
+        self.publish_status();
+    }
+
+    fn publish_status(&mut self) {
+        // The status describes every instance, and with many writers each instance runs a batch for every commit.
+        let is_writer = self.machine.writer_slot().is_some() && self.status.borrow().writer_slot.is_some();
+        self.is_status_outdated = self.mode == ClusterMode::MultiMaster
+            && is_writer
+            && self.status_published.elapsed() < STATUS_INTERVAL;
+        if self.is_status_outdated {
+            return;
+        }
+        self.status_published = Instant::now();
         let status = self.machine.status();
         self.quorum_log.update(status.nodes_up);
         if status.has_failed != self.status.borrow().has_failed {
