@@ -47,10 +47,12 @@ pub struct Conflict {
     /// The table, as `database.table`.
     pub table: String,
     /// The index in which the transactions met.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<String>,
     /// The key in that index, as far as it can be displayed.
     pub row: String,
     /// What the transactions had in common: `row`, `range`, `reference` or `definition`. Empty before release 0.3.0.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub cause: String,
     /// The writer slot number of the instance that won the conflict, once it is known. In multi-master mode
     /// this is the instance's ordinal.
