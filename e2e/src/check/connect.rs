@@ -95,13 +95,13 @@ impl ClientConnection<'_> {
 
     /// Runs a statement and returns the number of affected rows.
     pub(crate) fn run(&mut self, statement: &str) -> Result<u64, StatementError> {
-        let result = self.conn.query_drop(statement);
+        let result = self.with_driver(|conn| conn.query_drop(statement));
         self.classify_result(result).map(|()| self.conn.affected_rows())
     }
 
     /// Runs a statement that is expected to fail, and returns whether it has succeeded.
     pub(crate) fn accepts(&mut self, statement: &str) -> bool {
-        let result = self.conn.query_drop(statement);
+        let result = self.with_driver(|conn| conn.query_drop(statement));
         !matches!(result, Err(mysql::Error::MySqlError(_))) && self.classify_result(result).is_ok()
     }
 
@@ -116,7 +116,7 @@ impl ClientConnection<'_> {
     }
 
     pub(crate) fn query<T: FromRow>(&mut self, query: &str) -> Result<Vec<T>, StatementError> {
-        let result = self.conn.query::<T, _>(query);
+        let result = self.with_driver(|conn| conn.query::<T, _>(query));
         self.classify_result(result)
     }
 
