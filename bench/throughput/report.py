@@ -20,7 +20,10 @@ SUBJECTS = {
     "multi-master-tls": "the multi-master cluster with TLS between its nodes",
     "single-master-archive": "the single-master cluster with a backtrack window",
     "multi-master-archive": "the multi-master cluster with a backtrack window",
-    **{f"multi-master-{count}": f"{count} writers that share the clients, and six storage nodes" for count in range(2, 17)},
+    **{
+        f"multi-master-{count}": f"{count} writers that share the clients, and six storage nodes"
+        for count in range(2, 17)
+    },
     "mysql": "one MySQL 8.0 server that flushes its log at each commit and has no binary log",
     "mariadb": "one MariaDB server that flushes its log at each commit and has no binary log",
     "galera": "three Galera servers that share the clients, with four applier threads each; reads can be stale",

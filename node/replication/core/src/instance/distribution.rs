@@ -6,7 +6,7 @@
 //! writer ◀─ AppliedBy ─ relay ◀─ Applied ──────── every other instance
 //! ```
 //!
-//! A fast quorum of accepts chooses COMMIT, whoever counts them. The relay therefore need not wait for the writer.
+//! A fast quorum of accepts chooses COMMIT, in any process that counts them. The relay therefore need not wait for the writer.
 //! The writer still counts the votes and the lease holders itself, and acknowledges by the same rule. If the relay's
 //! report is late, the writer sends the commit to the other instances directly.
 
