@@ -19,7 +19,7 @@
 # applies to single, multi, multi-locks, galera and sync. --binary uses that borealis-node instead of building one.
 #
 # Only one subject runs at a time. Each round starts every subject again, and every second round reverses their order, so that
-# a slow period of the machine affects all subjects alike. A sysbench test fails if Borealis reads from storage during it.
+# a slow period of the machine affects all subjects alike. A sysbench test counts only if Borealis has read no block in it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

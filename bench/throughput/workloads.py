@@ -12,6 +12,7 @@ from sample import HOT_ROW_CLIENTS, Sample, Settings
 from subject import DATABASE, Address, Servers, output_of
 
 SYSBENCH_TABLES = 4
+WARM_ATTEMPTS = 4
 TPCC_TABLES = "warehouse district customer history new_order orders order_line stock item".split()
 
 
@@ -86,13 +87,15 @@ class Workloads:
                 self.sysbench(script, self.servers.writers[:1], *tables, command)
             self.auto_increment = auto_increment
         self.warm([f"sbtest{number}" for number in range(1, SYSBENCH_TABLES + 1)])
-        # The first statements on each writer also read from the catalog.
-        warm_up = [f"--threads={max(threads, len(self.servers.writers))}", "--time=1"]
-        self.sysbench(script, self.servers.writers, *warm_up, *tables, "run")
-        reads = self.servers.block_reads()
-        self.measure(sample, lambda: self.sysbench_run(script, threads, *tables))
-        if reads := self.servers.block_reads() - reads:
-            raise SystemExit(f"{sample.subject} was not warm in {sample.test}: it has read {reads} blocks")
+        # First inserts and updates of statistics read a few more blocks. Such a run only counts as a warm-up.
+        self.sysbench(script, self.servers.writers, f"--threads={threads}", "--time=1", *tables, "run")
+        for _ in range(WARM_ATTEMPTS):
+            sample.threads.clear()
+            before = self.servers.block_reads()
+            self.measure(sample, lambda: self.sysbench_run(script, threads, *tables))
+            if not (reads := self.servers.block_reads() - before):
+                return
+        raise SystemExit(f"{sample.subject} was not warm in {sample.test}: its last run has read {reads} blocks")
 
     def warm(self, tables: list[str]) -> None:
         """Reads the rows and indexes into the cache of every writer. Index hints would not do: Borealis ignores them."""
