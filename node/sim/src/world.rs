@@ -17,6 +17,7 @@ use node_core::instance::RoundSharing;
 use node_core::purge::PurgeStage;
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::WIRE_VERSION;
+use node_tables::catalog_rows::next_table_id_key;
 
 use crate::Random;
 use crate::archive::SimArchiver;
@@ -260,6 +261,8 @@ impl Simulation {
         workload.idle_transactions = setup.faults.long_outage > 0;
         if let Some(checkpoint) = &base_backup {
             (workload.lists, workload.padding_rows) = checkpoint.shape;
+            // The log is complete from its start only on a volume that has never had a table.
+            workload.binary_log &= !checkpoint.rows.contains_key(&next_table_id_key());
         }
         let mut context = SimContext {
             now: 1_000 * MS,
