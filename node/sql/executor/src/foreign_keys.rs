@@ -139,6 +139,17 @@ fn lock_reference(
     }
 }
 
+/// Makes the removal of a parent's values conflict with a child that another writer adds for them.
+fn seal_parent(
+    txn: &mut dyn StoreTxn,
+    (parent, row_key): (&TableDef, &Key),
+    child: &ReferencingForeignKey,
+    values: &[Value],
+) -> Result<(), StoreError> {
+    let children = txn.has_other_writers().then(|| children_range(parent, child, values));
+    txn.seal(row_key, children)
+}
+
 /// Returns the keys among which the children of a parent with these values are found. A NULL has no children.
 fn children_range(parent: &TableDef, child: &ReferencingForeignKey, values: &[Value]) -> KeyRange {
     if values.iter().any(Value::is_null) {
@@ -323,20 +334,14 @@ impl DmlExecutor<'_> {
                 with_txn(&self.engine.slot, |txn| {
                     txn.note_parent_update();
                     // A later deletion seals the row's new key, which a concurrent child has not checked.
-                    if moves {
-                        txn.seal(row_key, Some(children_range(table, child, &before)))
-                    } else {
-                        Ok(())
-                    }
+                    if moves { seal_parent(txn, (table, row_key), child, &before) } else { Ok(()) }
                 })?;
                 continue;
             }
             if before.iter().any(Value::is_null) {
                 continue;
             }
-            with_txn(&self.engine.slot, |txn| {
-                txn.seal(row_key, Some(children_range(table, child, &before)))
-            })?;
+            with_txn(&self.engine.slot, |txn| seal_parent(txn, (table, row_key), child, &before))?;
             // Without checks, the seal only keeps a concurrent child from following this change in the binary log.
             if !self.foreign_key_checks {
                 continue;

@@ -8,13 +8,13 @@ use node_sql_types::accounts::Privileges;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
-use node_store_api::keys::{index_of_key, is_row_key};
+use node_store_api::keys::index_of_key;
 use node_store_api::row_store::{ConflictKind, Key, WriteConflict};
 use node_tables::definition::{IndexDef, TableDef};
 use node_tables::encoding::Cell;
 use node_tables::key_parts::decode_column;
 
-use super::locks::{TablesById, tables_by_id};
+use super::locks::{TablesById, index_with_key, tables_by_id};
 use super::visibility::MetadataVisibility;
 use super::{count, text};
 
@@ -62,14 +62,6 @@ fn describe(
         key,
         conflict,
     })
-}
-
-fn index_with_key<'t>(table: &'t TableDef, key: &Key) -> Option<&'t IndexDef> {
-    if is_row_key(key) {
-        return table.primary();
-    }
-    let (_, id) = index_of_key(key)?;
-    table.indexes.iter().find(|index| !index.primary && index.id == id)
 }
 
 /// Formats a key as `a = 1, b = 2`. A key has only the sort weights of a text, so its value comes from the row.

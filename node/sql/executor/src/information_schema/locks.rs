@@ -13,9 +13,9 @@ use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
-use node_store_api::keys::index_prefix;
+use node_store_api::keys::{index_of_key, is_row_key};
 use node_store_api::row_store::{Key, OpenTransaction, RowLock};
-use node_tables::definition::TableDef;
+use node_tables::definition::{IndexDef, TableDef};
 
 use super::{count, row_from_cells, text};
 
@@ -49,12 +49,17 @@ fn lock_mode_name(lock: &RowLock) -> &'static str {
     }
 }
 
+pub(super) fn index_with_key<'t>(table: &'t TableDef, key: &Key) -> Option<&'t IndexDef> {
+    if is_row_key(key) {
+        return table.primary();
+    }
+    let (_, id) = index_of_key(key)?;
+    table.indexes.iter().find(|index| !index.primary && index.id == id)
+}
+
 /// Returns the secondary index of a locked key, or `None` for a row key.
 fn locked_index<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
-    let others = table.indexes.iter().filter(|index| !index.primary);
-    let of =
-        |index: &&node_tables::definition::IndexDef| lock.key.starts_with(&index_prefix(table.id, index.id));
-    others.into_iter().find(of).map(|index| index.name.as_str())
+    index_with_key(table, &lock.key).filter(|index| !index.primary).map(|index| index.name.as_str())
 }
 
 /// Returns the rows of `performance_schema.data_locks`.
