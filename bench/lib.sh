@@ -151,7 +151,8 @@ wait_sql() {
 
 # mariadb_server NAME PORT EXTRA...: a server on a directory of its own, which is made at first; adds its pid to pids.
 mariadb_server() {
-  need mariadbd mariadb-server
+  # The package of mariadbd alone lacks the server's account and Galera's scripts.
+  need wsrep_sst_rsync mariadb-server
   local dir=$work/$1 port=$2 address launcher=()
   shift 2
   address=$(host_of "$port")

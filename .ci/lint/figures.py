@@ -70,10 +70,10 @@ def backed_figures() -> dict[str, list[str]]:
         "| One MySQL": throughput("single-master / mysql", "multi-master / mysql"),
         "| One MariaDB": throughput("single-master / mariadb", "multi-master / mariadb"),
         "| Three Galera": throughput("single-master / galera", "multi-master / galera-sync"),
-        "Writes are the geometric mean": cell(THROUGHPUT, "one_client", "multi-master / mariadb")
+        "Writes are the geometric mean": cell(THROUGHPUT, "oltp_insert", "multi-master / mariadb")
         + sentence(THROUGHPUT, r"Borealis \S+ \((\w+)"),
         "Larger tables": sentence(EVERYDAY, r"Scale 10: .* (\d+) of (\d+) are above 3\.")
-        + sentence(EVERYDAY, r"\| queries: GROUP BY indexed column \|.* (\S+) \|\n")
+        + sentence(EVERYDAY, r"\| change: UPDATE a fifth \|.* (\S+) \|\n")
         + sentence(EVERYDAY, r"\| load_data: TRUNCATE \|.* (\S+) \|\n"),
         "| The writer is killed": downtime("single-master | SIGKILL", "kill"),
         "| The writer freezes": downtime("single-master | SIGSTOP", "pause"),
