@@ -226,7 +226,7 @@ compat-check: suite-tools ## Compare a sample of results with MySQL 8.0; needs M
 	@if [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
 	  $(stage) $@ 900 python3 compat --parts statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
 	  && $(stage) $@-cases 600 python3 compat --parts cases --check \
-	  && $(stage) $@-workloads 900 python3 compat --parts parameters,repreparation,values,side-effects,stored-programs,changes,transaction-control,forwarding,schedules,cluster-schedules --check \
+	  && $(stage) $@-workloads 900 python3 compat --parts parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
 	  && $(stage) $@-binary-log 600 python3 compat --parts binary-log --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 

@@ -26,6 +26,7 @@ TESTS = {
     "side-effects": "compat-part PARTS=side-effects SEED={seed}",
     "stored-programs": "compat-part PARTS=stored-programs SEED={seed}",
     "changes": "compat-part PARTS=changes SEED={seed}",
+    "refusals": "compat-part PARTS=refusals SEED={seed}",
     "transaction-control": "compat-part PARTS=transaction-control SEED={seed}",
     "forwarding": "compat-part PARTS=forwarding SEED={seed}",
     "schedules": "compat-part PARTS=schedules SEED={seed}",

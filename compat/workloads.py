@@ -27,6 +27,7 @@ WORKLOADS = {
     "side-effects": Workload("random statements that call a counting function", 5_000, 300),
     "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150),
     "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60),
+    "refusals": Workload("random scripts of five everyday migrations", 1_000, 60),
     "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60),
     "forwarding": Workload(
         "random sessions on a forwarding replica, compared with the writer", 200, 20, is_small=False
@@ -64,6 +65,7 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int) -
     import forwarding
     import generated
     import parameters
+    import refusals
     import repreparation
     import schedules
     import side_effects
@@ -82,6 +84,7 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int) -
         "side-effects": side_effects.compare,
         "stored-programs": stored_programs.compare,
         "changes": changes.compare,
+        "refusals": refusals.compare,
         "transaction-control": transaction_control.compare,
     }
     if part in on_one_instance:

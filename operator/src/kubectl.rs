@@ -26,8 +26,10 @@ mod test;
 mod timed_faults;
 mod tunnel;
 mod upgrade;
+mod upgrade_check;
 mod verify;
 mod watch;
+mod writer_session;
 
 use std::process::ExitCode;
 
@@ -88,6 +90,7 @@ fn run_command(
         }
         PluginCommand::Verify(args) => verify::verify(kubectl, cluster, &args),
         PluginCommand::Upgrade { image, .. } => upgrade::upgrade(kubectl, cluster, image.as_deref()),
+        PluginCommand::UpgradeCheck { output, .. } => upgrade_check::upgrade_check(kubectl, cluster, output),
         PluginCommand::Replace { node, .. } => replace_volume::replace_storage_node(kubectl, cluster, &node),
         PluginCommand::Connect { instance, arguments, .. } => {
             connect::connect(kubectl, cluster, instance.as_ref(), &arguments)

@@ -103,3 +103,30 @@ fn processlist_hides_passwords_and_killing_admin_needs_system_user() {
     run(&mut admin, "GRANT SYSTEM_USER ON *.* TO watcher");
     run(&mut watcher, &format!("KILL {id}"));
 }
+
+#[test]
+fn retained_password_works_until_it_is_discarded() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
+    let mut admin = cluster.connect("cluster");
+    let login = |password: &str| {
+        Conn::new(cluster.address("cluster").user(Some("web")).pass(Some(password)).db_name(None::<&str>))
+    };
+    let accepted =
+        || ["a", "b", "c"].into_iter().filter(|password| login(password).is_ok()).collect::<String>();
+    for plugin in ["caching_sha2_password", "mysql_native_password"] {
+        run(&mut admin, &format!("DROP USER IF EXISTS web; CREATE USER web IDENTIFIED WITH {plugin} BY 'a'"));
+        let rotate = "ALTER USER USER() IDENTIFIED BY 'b' RETAIN CURRENT PASSWORD";
+        assert_eq!(error_code(&login("a").unwrap().query_drop(rotate)), Some(1227));
+        run(&mut admin, "GRANT APPLICATION_PASSWORD_ADMIN ON *.* TO web");
+        run(&mut login("a").unwrap(), rotate);
+        assert_eq!(accepted(), "ab");
+        run(&mut admin, "SET PASSWORD FOR web = 'c'");
+        assert_eq!(accepted(), "ac");
+        assert_eq!(
+            error_code(&admin.query_drop("ALTER USER web IDENTIFIED BY '' RETAIN CURRENT PASSWORD")),
+            Some(3895)
+        );
+        run(&mut admin, "ALTER USER web DISCARD OLD PASSWORD");
+        assert_eq!(accepted(), "c");
+    }
+}

@@ -32,7 +32,12 @@ impl Dump {
         dump.receive().unwrap();
         dump.send(
             0,
-            &[&[0x12], &offset.to_le_bytes(), &[u8::from(!follows), 0, 9, 0, 0, 0], file.as_bytes()],
+            &[
+                &[0x12],
+                &offset.to_le_bytes(),
+                &[u8::from(!follows), 0, 9 * u8::from(follows), 0, 0, 0],
+                file.as_bytes(),
+            ],
         );
         dump
     }
@@ -414,6 +419,30 @@ fn log_needs_privileges_and_has_no_passwords() {
     ] {
         assert_eq!(error_code(&user.query_drop(sql)), Some(1227), "{sql}");
     }
+}
+
+#[test]
+fn log_brings_mysqls_restrictions() {
+    let (cluster, mut admin, start) = start(&small());
+    run(&mut admin, "CREATE USER migrator; GRANT ALL ON app.* TO migrator");
+    let mut migrator =
+        Conn::new(cluster.address("cluster").user(Some("migrator")).pass(None::<&str>)).unwrap();
+    let (function, trigger) =
+        ("CREATE FUNCTION f() RETURNS INT RETURN 1", "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW DO 1");
+    run(&mut admin, "CREATE FUNCTION safe() RETURNS INT NO SQL RETURN 1");
+    assert_eq!(error_code(&admin.query_drop(function)), Some(1418));
+    assert_eq!(error_code(&admin.query_drop("ALTER FUNCTION safe MODIFIES SQL DATA")), Some(1418));
+    assert_eq!(error_code(&migrator.query_drop(trigger)), Some(1419));
+    run(&mut admin, "SET GLOBAL log_bin_trust_function_creators = ON");
+    run_all(&mut migrator, &format!("{function}; {trigger}"));
+    run(&mut admin, "BEGIN");
+    assert_eq!(error_code(&admin.query_drop("SET sql_log_bin = 0")), Some(1694));
+
+    let mut first = Dump::start(&cluster, "cluster", &start, true);
+    first.receive().unwrap();
+    let mut second = Dump::start(&cluster, "cluster", &start, true);
+    second.receive().unwrap();
+    assert_eq!(first.events(), Err(1236), "the second reader has the same server ID");
 }
 
 #[test]

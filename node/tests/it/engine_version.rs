@@ -2,7 +2,7 @@
 
 use mysql::Conn;
 
-use crate::harness::{PlaygroundFixture, TestManifest, error_code, query_value, run};
+use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, run};
 
 #[test]
 fn upgrade_keeps_the_data_and_requires_tls() {
@@ -18,4 +18,43 @@ fn upgrade_keeps_the_data_and_requires_tls() {
     let mut session = Conn::new(cluster.address("cluster").ssl_opts(tls)).unwrap();
     assert_eq!(session.server_version(), (8, 4, 7));
     assert_eq!(query_value(&mut session, "SELECT `manual` FROM t"), 7);
+}
+
+fn upgrade_waits_for_the_prechecks(manifest: TestManifest) {
+    let cluster = PlaygroundFixture::up(&manifest, &[]);
+    let endpoint = &cluster.write_endpoints()[0];
+    let restart_as_8_4 = || {
+        let extra_spec = "  engineVersion: '8.4'\n  parameters: {require_secure_transport: 'OFF'}\n";
+        cluster.playground(&["down", "--keep-data"]);
+        cluster.replace_manifest(&TestManifest { extra_spec, ..manifest }.yaml());
+        cluster.restart();
+        cluster.connect(endpoint)
+    };
+    let warning = || cluster.playground(&["status"]).contains("prechecks for 8.4 have failed for app.v");
+    let break_view = "CREATE TABLE t (n INT); CREATE OR REPLACE VIEW v AS SELECT n FROM t; DROP TABLE t";
+    run(&mut cluster.connect(endpoint), break_view);
+    let output = cluster.try_playground(&["upgrade-check"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stdout).starts_with("Error: app.v (checkTableCommand)"));
+
+    let mut session = restart_as_8_4();
+    assert_eq!((session.server_version().1, warning()), (0, true));
+    run(&mut session, "DROP VIEW v");
+    poll(DEFAULT_TIMEOUT, || (!warning()).then_some(())).expect("the prechecks run again");
+    assert!(cluster.playground(&["upgrade-check", "-o", "json"]).contains(r#""passed": true"#));
+
+    let mut session = restart_as_8_4();
+    assert_eq!(session.server_version().1, 4);
+    run(&mut session, break_view);
+    assert_eq!((restart_as_8_4().server_version().1, warning()), (4, false), "a finished upgrade stays");
+}
+
+#[test]
+fn single_master_upgrade_waits_for_the_prechecks() {
+    upgrade_waits_for_the_prechecks(TestManifest { instances: 2, ..TestManifest::small() });
+}
+
+#[test]
+fn multi_master_upgrade_waits_for_the_prechecks() {
+    upgrade_waits_for_the_prechecks(TestManifest::multi_master());
 }

@@ -153,6 +153,7 @@ fn rules_reach_replicas_and_survive_a_failover() {
         [code(&reader.query_drop(ROWS)), code(&reader.query_drop(ROWS)), order(&mut reader)],
         [1615, 0, 1836]
     );
+    assert_eq!(query_value(&mut reader, "SELECT @@innodb_read_only AND NOT @@read_only"), 1);
     assert_eq!(query_value(&mut admin, "SELECT LENGTH(@@sql_mode)"), 0);
     assert_eq!(code(&admin.query_drop("SET GLOBAL wait_timeout = 5")), 1227);
     assert_eq!(code(&admin.query_drop("ALTER TABLE stock MODIFY n INT NOT NULL, ALGORITHM = INPLACE")), 1846);

@@ -267,3 +267,26 @@ fn multiple_instances_match_the_isolation_page() {
     let watchers = ['A', 'B', 'C'].map(connect).into();
     ScenarioTarget { connect: &connect, watchers, is_borealis: true }.assert_matches_page(page_sections().1);
 }
+
+#[test]
+fn innodb_trx_lists_a_transaction_that_has_only_read() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
+    let (mut observer, mut reader) = (cluster.connect("cluster"), cluster.connect("cluster"));
+    run(&mut observer, "CREATE TABLE t (id INT PRIMARY KEY)");
+    let listed = format!(
+        "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = {}",
+        reader.connection_id()
+    );
+    for (statements, count) in [
+        ("BEGIN", 0),
+        ("SELECT * FROM t", 1),
+        ("INSERT INTO t VALUES (1)", 1),
+        ("COMMIT; SELECT * FROM t", 0),
+        ("START TRANSACTION WITH CONSISTENT SNAPSHOT", 1),
+        ("ROLLBACK; SET autocommit = 0, transaction_isolation = 'READ-COMMITTED'; SELECT * FROM t; DO 1", 1),
+        ("ROLLBACK", 0),
+    ] {
+        run(&mut reader, statements);
+        assert_eq!(query_value(&mut observer, &listed), count, "{statements}");
+    }
+}

@@ -47,3 +47,18 @@ fn failed_script_continues_and_users_keep_their_passwords() {
     assert_eq!(error_code(&web.query_drop("DELETE FROM app.t")), Some(1142));
     assert_eq!(error_code(&login("batch", "it's")), Some(3118));
 }
+
+#[test]
+fn script_may_have_binary_strings_and_windows_line_ends() {
+    // CREATE TABLE t (v BLOB); and then INSERT INTO t VALUES (_binary '\x9C\xF5'), ('a\r\nb');
+    let extra_spec = "  bootstrap: {initSQL: [{name: dump, configMapKeyRef: {name: sql, key: dump}}]}
+---
+kind: ConfigMap
+metadata: {name: sql}
+binaryData:
+  dump: Q1JFQVRFIFRBQkxFIHQgKHYgQkxPQik7DQpJTlNFUlQgSU5UTyB0IFZBTFVFUyAoX2JpbmFyeSAnnPUnKSwgKCdhDQpiJyk7DQo=
+";
+    let cluster = PlaygroundFixture::up(&TestManifest { extra_spec, ..TestManifest::small() }, &[]);
+    let values: Vec<String> = cluster.connect("cluster").query("SELECT HEX(v) FROM t ORDER BY v").unwrap();
+    assert_eq!(values, ["610A62", "9CF5"]);
+}

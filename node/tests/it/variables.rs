@@ -173,6 +173,12 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         "function_result_limit_follows_max_allowed_packet",
     ),
     (&["sql_log_bin"], LOG_TESTS, "only_commits_are_logged_and_positions_survive_a_failover"),
+    (&["log_bin_trust_function_creators"], LOG_TESTS, "log_brings_mysqls_restrictions"),
+    (
+        &["innodb_strict_mode"],
+        include_str!("../../sql/executor/src/tests/ddl/innodb_limits.rs"),
+        "table_beyond_the_record_size_needs_innodb_strict_mode_off_and_stays_usable",
+    ),
     (&["binlog_row_metadata", "gtid_mode", "max_binlog_size"], LOG_TESTS, "settings_change_files_and_events"),
     (&["borealis_binlog_max_bytes"], LOG_TESTS, "stalled_reader_holds_back_neither_writes_nor_retention"),
     (

@@ -172,6 +172,16 @@ pub(super) enum PluginCommand {
     /// permission to exec into its pods.
     #[command(override_usage = "kubectl aurora verify [OPTIONS] [CLUSTER]")]
     Verify(verify::VerifyArgs),
+    /// List what an upgrade to version 8.4 would refuse or break. Exits with code 1 if it would be refused.
+    #[command(override_usage = "kubectl aurora upgrade-check [OPTIONS] [CLUSTER]")]
+    UpgradeCheck {
+        /// Name of the cluster, as an alternative to --cluster.
+        #[arg(hide = true)]
+        name: Option<String>,
+        /// Output format.
+        #[arg(short, long, value_name = "FORMAT", default_value = "table")]
+        output: OutputFormat,
+    },
     /// Upgrade a cluster to another image with a rolling update, and show the progress.
     #[command(override_usage = "kubectl aurora upgrade [OPTIONS] [CLUSTER]")]
     Upgrade {
@@ -295,6 +305,7 @@ impl PluginCommand {
         Ok(match self {
             PluginCommand::Status { name, .. }
             | PluginCommand::Upgrade { name, .. }
+            | PluginCommand::UpgradeCheck { name, .. }
             | PluginCommand::Console { name, .. }
             | PluginCommand::Report { name, .. }
             | PluginCommand::Verify(verify::VerifyArgs { name, .. })

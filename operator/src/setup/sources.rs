@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::PostParams;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Resource, ResourceExt};
-use node_setup::init_sql::{LoadedScript, script_source};
+use node_setup::init_sql::{LoadedScript, decode_script, script_source};
 use node_setup::users::Password;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -99,15 +99,18 @@ impl Sources {
     pub(super) async fn script(&self, script: &InitScript) -> Result<LoadedScript, SourceError> {
         let (kind, KeyReference { name, key }) = script_source(script);
         let is_secret = script.secret_key_ref.is_some();
-        let text = if is_secret {
-            let bytes = self.get::<Secret>(name).await?.data.and_then(|mut data| data.remove(key));
-            bytes.and_then(|bytes| String::from_utf8(bytes.0).ok())
+        let bytes = if is_secret {
+            self.get::<Secret>(name).await?.data.and_then(|mut data| Some(data.remove(key)?.0))
         } else {
-            self.get::<ConfigMap>(name).await?.data.and_then(|mut data| data.remove(key))
+            let ConfigMap { data, binary_data, .. } = self.get(name).await?;
+            let binary = binary_data.and_then(|mut data| Some(data.remove(key)?.0));
+            data.and_then(|mut data| data.remove(key)).map(String::into_bytes).or(binary)
         };
+        let text = decode_script(bytes.ok_or_else(|| missing_key(kind, name, key))?);
         Ok(LoadedScript {
             name: script.name.clone(),
-            text: text.ok_or_else(|| missing_key(kind, name, key))?,
+            text: text
+                .map_err(|error| SourceError::Unusable(format!("{kind} {name}, key {key}: {error}")))?,
             is_secret,
         })
     }

@@ -401,7 +401,16 @@ fn store_settings_and_apply_parameters(call: &mut ApiCall<'_>, cluster: &DbClust
         Some(_) => server_parameters::apply(call, cluster, &members),
         None => server_parameters::apply_if_changed(call, cluster, &members),
     };
-    applied.inspect_err(|_| (call.metadata.clusters, call.metadata.instances) = before)
+    if applied.is_err() {
+        (call.metadata.clusters, call.metadata.instances) = before;
+        // A cluster that still had the version would start the upgrade as soon as its prechecks pass.
+        if request.get("EngineVersion").is_some()
+            && let Err(error) = server_parameters::apply(call, cluster, &members)
+        {
+            tracing::warn!(cluster = cluster.name, %error, "failed to withdraw the engine version");
+        }
+    }
+    applied
 }
 
 /// Changes the master password if the request sets, generates or rotates one.

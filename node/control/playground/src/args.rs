@@ -222,6 +222,9 @@ pub(crate) enum PlaygroundCommand {
         after_help = "Examples:\n  borealis-node playground verify\n  borealis-node playground verify --only snapshots"
     )]
     Verify(VerifyArgs),
+    /// List what an upgrade to version 8.4 would refuse or break. Exits with code 1 if it would be refused.
+    #[command(after_help = "Example:\n  borealis-node playground upgrade-check")]
+    UpgradeCheck(OutputArgs),
     /// Stop the cluster and delete its data, except snapshots. Asks for confirmation on a terminal.
     #[command(
         after_help = "Examples:\n  borealis-node playground down --keep-data\n  borealis-node playground down --yes"

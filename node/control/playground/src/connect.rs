@@ -46,7 +46,10 @@ pub(crate) fn connect(layout: &DataDir, args: &ConnectArgs) -> Result<(), Playgr
     Err(ConnectError::ClientNotFound.into())
 }
 
-fn find_endpoint(report: &StatusReport, name: Option<&str>) -> Result<EndpointAddress, ConnectError> {
+pub(crate) fn find_endpoint(
+    report: &StatusReport,
+    name: Option<&str>,
+) -> Result<EndpointAddress, ConnectError> {
     let name = match (name, report.mode) {
         (Some(name), _) => name,
         (None, ClusterMode::SingleMaster) => "cluster",

@@ -53,6 +53,7 @@ mod status_watch;
 mod supervisor;
 mod timed_faults;
 mod up;
+mod upgrade_check;
 mod verify;
 mod web_console;
 
@@ -237,6 +238,7 @@ pub fn run(
             backup_commands::restore(&data_dir()?, name, options.force)
         }
         PlaygroundCommand::Verify(args) => verify::verify(&data_dir()?, args),
+        PlaygroundCommand::UpgradeCheck(args) => upgrade_check::upgrade_check(&data_dir()?, args.output),
         PlaygroundCommand::Down { keep_data, yes } => {
             let data_dir = data_dir()?;
             if !keep_data && !yes {

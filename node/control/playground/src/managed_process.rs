@@ -181,9 +181,10 @@ impl NodeProcess {
         }
     }
 
-    /// The parameters that a running instance reports as having no effect, each with a warning.
+    /// The parameters that a running instance reports as refused or as having no effect, each with a warning.
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
-        self.reported_settings().map(|settings| settings.ineffective.clone()).unwrap_or_default()
+        let settings = self.reported_settings().into_iter();
+        settings.flat_map(|it| it.ineffective.clone().into_iter().chain(it.refused.clone())).collect()
     }
 
     /// Stores the status that the process reported. Returns whether it changed.

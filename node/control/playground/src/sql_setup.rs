@@ -9,7 +9,7 @@ use crds::validate::SpecError;
 use mysql::Conn;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use node_setup::databases;
-use node_setup::init_sql::{self, LoadedScript, ScriptError, script_source};
+use node_setup::init_sql::{self, LoadedScript, ScriptError, decode_script, script_source};
 use node_setup::sql::{SqlError, execute};
 use node_setup::users::{self, Password, UserError};
 use serde::{Deserialize, Serialize};
@@ -106,7 +106,8 @@ impl SqlSetup {
         for script in spec.scripts.iter().filter(|script| !self.completed_scripts.contains(&script.name)) {
             let (kind, reference) = script_source(script);
             let text = origin
-                .referenced_text(kind, reference)
+                .referenced_bytes(kind, reference)
+                .and_then(|bytes| decode_script(bytes).map_err(|error| format!("{}: {error}", script.name)))
                 .map_err(|message| invalid("spec.bootstrap.initSQL", message))?;
             self.scripts.push(LoadedScript {
                 name: script.name.clone(),

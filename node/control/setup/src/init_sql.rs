@@ -10,6 +10,7 @@ use crds::setup::{InitScript, KeyReference};
 use mysql::Conn;
 
 use super::definers;
+pub use super::script::decode_script;
 use super::script::{self, DdlRecovery, LostState, ParseError, Statement, StatementKind};
 use super::sql::{self, SqlError, digest, execute, query, query_row, quote_name, quote_text};
 
@@ -339,7 +340,8 @@ impl ScriptRunner<'_> {
     }
 
     fn send(&mut self, statement: &Statement<'_>) -> Result<(), ScriptError> {
-        execute(&mut self.connection, statement.text).map_err(|error| {
+        // Like the `mysql` client, ignore the carriage returns of a file from Windows, even inside strings.
+        execute(&mut self.connection, &statement.text.replace("\r\n", "\n")).map_err(|error| {
             let error = if self.script.is_secret { error.redacted() } else { error };
             ScriptError::Statement { line: statement.line, error }
         })

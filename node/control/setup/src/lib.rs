@@ -8,4 +8,5 @@ pub mod grants;
 pub mod init_sql;
 mod script;
 pub mod sql;
+pub mod upgrade_check;
 pub mod users;

@@ -2,11 +2,13 @@
 //! I/O, and its errors never quote the script, which may come from a Secret.
 
 mod classify;
+mod encoding;
 mod lexer;
 mod session_state;
 
 use super::sql::digest;
 pub(super) use classify::{DdlRecovery, StatementKind};
+pub use encoding::decode_script;
 use lexer::{Lexer, Token};
 use session_state::StateAccess;
 pub(super) use session_state::{LostState, plan_replay};

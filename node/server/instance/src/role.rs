@@ -242,7 +242,7 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
     let (report, _) =
         watch::channel(InstanceReport { incarnation: incarnation.0, ..InstanceReport::default() });
     Ok(RunningInstance {
-        settings: Arc::new(SettingsManager::new(&config, engine.clone(), volume.clone())),
+        settings: Arc::new(SettingsManager::new(&config, engine.clone(), volume.clone(), incarnation)),
         config,
         incarnation,
         engine,

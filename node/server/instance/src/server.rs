@@ -23,6 +23,7 @@ use node_sql::session::BinaryLogAgent;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo, needs_restart};
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::{VolumeSettings, set_lower_case_table_names};
 use node_sql_types::time_zone::set_system_zone;
@@ -38,6 +39,7 @@ use crate::volume::VolumeHandle;
 use backend::SqlBackend;
 use forward::ForwardingConnections;
 use sql_host::InstanceSqlHost;
+pub(crate) use upgrade_guard::UpgradeGuard;
 
 mod backend;
 mod cluster_locks;
@@ -46,6 +48,7 @@ mod iam_tokens;
 mod session;
 mod sql_host;
 mod tls;
+mod upgrade_guard;
 mod values;
 
 pub use node_mysql::HandoffReceiver;
@@ -181,7 +184,7 @@ pub(crate) fn start(
         incarnation,
         volume: volume.clone(),
         engine: engine.clone(),
-        settings: settings.clone(),
+        settings: Some(settings.clone()),
         registry: OnceLock::new(),
         forwarding: Arc::new(ForwardingConnections::new(config.certificates.clone())),
     });
@@ -232,6 +235,9 @@ pub(crate) fn integer_variable(variables: &GlobalVariables, name: &str, default:
 impl MysqlServer {
     pub(crate) fn local_addr(&self) -> SocketAddr {
         self.server.local_addr()
+    }
+    fn engine_version(&self) -> EngineVersion {
+        self.backend.instance.variables.version
     }
     pub(crate) fn activity(&self) -> &ClientActivity {
         &self.backend.activity

@@ -18,17 +18,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_api::{InstanceSettings, SettingsGeneration, SettingsStatus, SettingsUpdate};
-use node_core::ids::Epoch;
+use node_core::ids::{Epoch, Incarnation};
 use node_core::quorum::ClusterMode;
 use node_engine::{Engine, EngineStore};
 use node_locks::Mutex;
+use node_sql_catalog::variables::selects_8_4;
 use node_sql_types::error::SqlResult;
 use node_store_api::row_store::{LockWait, ReadFreshness, ReadMode, RowStore, TxnOptions};
 use node_tables::catalog_rows::{cluster_settings_key, decode, encode};
 use tracing::{info, warn};
 
 use crate::role::InstanceConfig;
-use crate::server::{MysqlServer, ServerError};
+use crate::server::{MysqlServer, ServerError, UpgradeGuard};
 use crate::volume::VolumeHandle;
 use parameters::{ServerParameters, without_refused};
 use record::{ClusterSettings, SettingsRecord};
@@ -49,6 +50,7 @@ pub struct OutdatedSettingsError {
 pub struct SettingsManager {
     store: EngineStore,
     volume: Arc<VolumeHandle>,
+    upgrade_guard: UpgradeGuard,
     /// Serializes changes, and stays locked while they wait for the storage nodes.
     state: Mutex<SettingsState>,
     /// Everything but the ineffective parameters and the state of the binary log, which the server knows.
@@ -63,6 +65,8 @@ struct SettingsState {
     server: Option<(Weak<MysqlServer>, ServerParameters)>,
     /// The epoch in which this instance last stored or confirmed the settings as a writer.
     writer_epoch: Option<Epoch>,
+    /// The parameter that selects version 8.4, and the reason, while the upgrade's prechecks fail.
+    refused_upgrade: Option<(String, String)>,
 }
 
 /// The result of the last comparison with the record.
@@ -76,7 +80,12 @@ struct SettingsConfirmation {
 }
 
 impl SettingsManager {
-    pub(crate) fn new(config: &InstanceConfig, engine: Arc<Engine>, volume: Arc<VolumeHandle>) -> Self {
+    pub(crate) fn new(
+        config: &InstanceConfig,
+        engine: Arc<Engine>,
+        volume: Arc<VolumeHandle>,
+        incarnation: Incarnation,
+    ) -> Self {
         let selection = SettingsSelection::from_command_line(
             config.name.clone(),
             config.mode == ClusterMode::MultiMaster,
@@ -84,9 +93,15 @@ impl SettingsManager {
             config.settings_generation.clone(),
         );
         let manager = Self {
+            upgrade_guard: UpgradeGuard::new(config, engine.clone(), volume.clone(), incarnation),
             store: EngineStore::new(engine, volume.clone()),
             volume,
-            state: Mutex::new(SettingsState { selection, server: None, writer_epoch: None }),
+            state: Mutex::new(SettingsState {
+                selection,
+                server: None,
+                writer_epoch: None,
+                refused_upgrade: None,
+            }),
             status: Mutex::default(),
             confirmation: Mutex::default(),
         };
@@ -132,7 +147,8 @@ impl SettingsManager {
         let SettingsSelection { settings, is_unstored, .. } = &state.selection;
         // An invalid command line stops the instance before it can be stored. A request's invalid parameters do not.
         let is_own_command_line = *is_unstored && settings.is_from_command_line;
-        let all = settings.parameters.clone();
+        let mut all = settings.parameters.clone();
+        all.retain(|name, _| state.refused_upgrade.as_ref().is_none_or(|(refused, _)| refused != name));
         let parameters = if is_own_command_line { all.clone() } else { without_refused(&all) };
         let server = Arc::new(start(parameters.into_iter().collect())?);
         state.server = Some((Arc::downgrade(&server), ServerParameters::new(all)));
@@ -187,6 +203,8 @@ impl SettingsManager {
         let is_new_writer = epoch.is_some() && epoch != state.writer_epoch;
         let storing_epoch = epoch.filter(|_| state.server.is_some());
         let result = self.exchange_with_volume(&mut state.selection, is_new_writer, storing_epoch.is_some());
+        let guarded = self.guard_upgrade(state, is_new_writer);
+        let result = result.and_then(|revision| guarded.map(|()| revision));
         if result.is_ok() {
             state.writer_epoch = storing_epoch;
         }
@@ -211,6 +229,34 @@ impl SettingsManager {
         });
         self.publish(state);
         result
+    }
+
+    /// Runs the prechecks while the settings ask for an upgrade, which thus continues once its errors are fixed.
+    fn guard_upgrade(&self, state: &mut SettingsState, is_new_writer: bool) -> SqlResult<()> {
+        let server = state.server.as_ref().and_then(|(server, _)| server.upgrade());
+        let previous = state.refused_upgrade.take();
+        if let Some((name, _)) =
+            state.selection.settings.parameters.iter().find(|(name, value)| selects_8_4(name, value))
+        {
+            let refusal = self.upgrade_guard.refusal(server.as_deref());
+            let reason = refusal
+                .clone()
+                .unwrap_or_else(|error| Some(format!("The prechecks for 8.4 cannot run: {error}")));
+            state.refused_upgrade = reason.map(|reason| (name.clone(), reason));
+            refusal?;
+        }
+        if let Some((_, reason)) = state.refused_upgrade.as_ref().filter(|now| previous.as_ref() != Some(now))
+        {
+            warn!("{reason}");
+        }
+        let Some(server) = server.filter(|_| is_new_writer) else { return Ok(()) };
+        let mut attempts = 0..CONFLICT_RETRIES_MAX;
+        loop {
+            match self.upgrade_guard.record_version(&server) {
+                Err(error) if error.is_conflict() && attempts.next().is_some() => {}
+                result => return result,
+            }
+        }
     }
 
     /// Returns the record's revision.
@@ -268,17 +314,21 @@ impl SettingsManager {
         Ok(own.unwrap_or_else(|| SettingsRecord::new(volume)))
     }
 
-    fn publish(&self, SettingsState { selection, server, .. }: &SettingsState) {
+    fn publish(&self, SettingsState { selection, server, refused_upgrade, .. }: &SettingsState) {
         self.volume.set_tier(selection.tier);
         let running = server.as_ref().map(|(_, running)| running);
         let parameters = running.map_or(&selection.settings.parameters, |running| &running.current).clone();
-        let status = SettingsStatus {
+        let mut status = SettingsStatus {
             told: InstanceSettings { parameters, tier: selection.tier },
             generation: Some(selection.settings.generation.clone().unwrap_or_default()),
             at_restart: running.map(|running| running.at_restart.clone()).unwrap_or_default(),
             refused: running.map(|running| running.refused.clone()).unwrap_or_default(),
             ..SettingsStatus::default()
         };
+        if let Some((name, reason)) = refused_upgrade {
+            status.at_restart.remove(name);
+            status.refused.insert(name.clone(), reason.clone());
+        }
         *self.status.lock() = (status, server.as_ref().map(|(server, _)| server.clone()).unwrap_or_default());
     }
 }

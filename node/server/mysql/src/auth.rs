@@ -41,6 +41,9 @@ pub struct Account {
     pub native: Option<[u8; 20]>,
     /// SHA256(SHA256(password)).
     pub sha2: Option<[u8; 32]>,
+    /// The digests of a second password that is also valid.
+    pub retained_native: Option<[u8; 20]>,
+    pub retained_sha2: Option<[u8; 32]>,
     /// The account has a salted hash, which can only be verified against the plaintext password
     /// ([`Backend::verify_password`](crate::Backend)).
     pub has_salted_hash: bool,
@@ -82,10 +85,10 @@ impl Account {
             return response.is_empty();
         }
         match plugin {
-            AuthPlugin::Native => self.native.is_some_and(|digest| {
+            AuthPlugin::Native => [self.native, self.retained_native].into_iter().flatten().any(|digest| {
                 verify_scramble(response, Sha1::new().chain_update(salt).chain_update(digest), &digest)
             }),
-            AuthPlugin::CachingSha2 => self.sha2.is_some_and(|digest| {
+            AuthPlugin::CachingSha2 => [self.sha2, self.retained_sha2].into_iter().flatten().any(|digest| {
                 verify_scramble(response, Sha256::new().chain_update(digest).chain_update(salt), &digest)
             }),
         }

@@ -22,6 +22,9 @@ pub struct Account {
     #[serde(rename = "who")]
     pub name: AccountName,
     pub credential: Credential,
+    /// The second password, from RETAIN CURRENT PASSWORD.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retained_credential: Option<Credential>,
     /// ACCOUNT LOCK.
     pub locked: bool,
     /// PASSWORD EXPIRE.
@@ -225,7 +228,7 @@ impl Accounts {
         match all.iter_mut().find(|account| account.name == administrator.name) {
             Some(stored) if stored.configured_credential != administrator.configured_credential => {
                 stored.credential.clone_from(&administrator.credential);
-                (stored.locked, stored.expired) = (false, false);
+                (stored.locked, stored.expired, stored.retained_credential) = (false, false, None);
             }
             Some(_) => {}
             None => all.push(administrator.clone()),

@@ -47,7 +47,7 @@ pub trait Catalog {
     /// Returns the accounts that are the DEFINER of some object, each with the kind of one such object, such
     /// as "a view".
     fn definers(&self) -> SqlResult<std::collections::HashMap<AccountName, &'static str>>;
-    /// Returns the transactions on this instance that hold locks.
+    /// Returns the transactions on this instance that have a snapshot or locks.
     fn open_transactions(&self) -> Vec<OpenTransaction>;
     /// Returns this instance's recent write conflicts with a number above `after`.
     fn write_conflicts(&self, after: u64) -> Vec<WriteConflict>;
@@ -81,6 +81,7 @@ pub trait Catalog {
 }
 
 /// A foreign key together with its child table, which may also be the parent table.
+#[derive(Clone)]
 pub struct ReferencingForeignKey {
     pub table: Arc<TableDef>,
     /// Index into the child table's `foreign_keys`.

@@ -156,6 +156,8 @@ pub struct InstanceState {
     /// The volume, for the binary log. It is set when the first session manager is created.
     pub store: OnceLock<Arc<dyn RowStore>>,
     pub log_metrics: LogMetrics,
+    /// The connection that reads the binary log for each replica's UUID or server ID.
+    pub log_readers: Mutex<HashMap<String, u64>>,
 }
 
 impl InstanceState {
@@ -182,6 +184,7 @@ impl InstanceState {
             active_xids: Mutex::default(),
             store: OnceLock::new(),
             log_metrics: LogMetrics::default(),
+            log_readers: Mutex::default(),
         }
     }
 

@@ -35,8 +35,9 @@ impl<'a> LoadDataRowReader<'a> {
         Self { format, next_chunk, max_row_bytes, buffer: Vec::new(), at: 0, at_eof: false, started: false }
     }
 
-    /// Returns the fields of the next row as strings, bytes (if not valid UTF-8) or NULLs.
-    pub fn next_row(&mut self) -> SqlResult<Option<Vec<Value>>> {
+    /// Returns the fields of the next row as strings, bytes (if not valid UTF-8) or NULLs. If fields and lines have the
+    /// same terminator, a row ends after `expected_fields`.
+    pub fn next_row(&mut self, expected_fields: usize) -> SqlResult<Option<Vec<Value>>> {
         if !self.started {
             self.started = true;
             for _ in 0..self.format.ignore_lines {
@@ -52,7 +53,7 @@ impl<'a> LoadDataRowReader<'a> {
         loop {
             let (field, end) = self.read_field(&mut length)?;
             fields.push(field);
-            if end != FieldTerminator::Field {
+            if end != FieldTerminator::Field || self.has_one_terminator() && fields.len() >= expected_fields {
                 return Ok(Some(fields));
             }
         }
@@ -95,11 +96,16 @@ impl<'a> LoadDataRowReader<'a> {
         Ok(true)
     }
 
+    fn has_one_terminator(&self) -> bool {
+        self.format.field_terminator == self.format.line_terminator
+    }
+
     fn consume_terminator(&mut self) -> SqlResult<Option<FieldTerminator>> {
-        Ok(if self.consume(&self.format.field_terminator)? {
-            Some(FieldTerminator::Field)
-        } else if self.consume(&self.format.line_terminator)? {
+        // The line terminator may start with the field terminator.
+        Ok(if !self.has_one_terminator() && self.consume(&self.format.line_terminator)? {
             Some(FieldTerminator::Line)
+        } else if self.consume(&self.format.field_terminator)? {
+            Some(FieldTerminator::Field)
         } else if !self.fill_buffer(1)? {
             Some(FieldTerminator::File)
         } else {
@@ -131,6 +137,8 @@ impl<'a> LoadDataRowReader<'a> {
                 break end;
             }
             if !self.fill_buffer(1)? {
+                // A quote that is never closed belongs to the value.
+                text.splice(..0, format.enclosure);
                 break FieldTerminator::File;
             }
             if null {
@@ -242,7 +250,7 @@ mod tests {
             let mut next = || Ok(parts.next());
             let mut rows = LoadDataRowReader::new(format, 1000, &mut next);
             let mut all = Vec::new();
-            while let Some(row) = rows.next_row().expect("rows") {
+            while let Some(row) = rows.next_row(2).expect("rows") {
                 let fields: Vec<String> =
                     row.iter().map(|value| value.display().unwrap_or_else(|| "~".to_owned())).collect();
                 all.push(fields.join("|"));
@@ -266,6 +274,18 @@ mod tests {
     }
 
     #[test]
+    fn terminators_may_overlap() {
+        let format = |line: &[u8]| LoadDataFormat { line_terminator: line.to_vec(), ..commas() };
+        assert_eq!(rows(&format(b",\n"), "1,a,\n2,\"b\",\n"), ["1|a", "2|b"]);
+        assert_eq!(rows(&format(b","), "1,a,2,b,3"), ["1|a", "2|b", "3"]);
+    }
+
+    #[test]
+    fn unclosed_quote_is_kept() {
+        assert_eq!(rows(&commas(), "1,\"a\"\"b\r\n"), ["1|\"a\"b\r\n"]);
+    }
+
+    #[test]
     fn starting_by_and_ignore_lines_are_applied() {
         let format = LoadDataFormat { ignore_lines: 1, ..commas() };
         assert_eq!(rows(&format, "name,size\r\na,1"), ["a|1"]);
@@ -280,7 +300,7 @@ mod tests {
             let mut parts = Some(text.to_vec()).into_iter();
             let format = LoadDataFormat { binary, ..tabs() };
             LoadDataRowReader::new(&format, 1000, &mut || Ok(parts.next()))
-                .next_row()
+                .next_row(2)
                 .map_err(|error| error.message)
         };
         let refused = "Invalid utf8mb4 character string: 'x'".to_owned();
@@ -295,7 +315,7 @@ mod tests {
         let mut next = || Ok(Some(vec![b'x'; 600]));
         let format = tabs();
         assert_eq!(
-            LoadDataRowReader::new(&format, 1000, &mut next).next_row().expect_err("endless").code,
+            LoadDataRowReader::new(&format, 1000, &mut next).next_row(2).expect_err("endless").code,
             1118
         );
     }

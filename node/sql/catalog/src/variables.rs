@@ -29,6 +29,7 @@ use definitions::{
     VariableAssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flag_assignments, definition,
     display_value, validate_value,
 };
+pub use engine_version::selects_8_4;
 pub use ineffective_settings::{needs_restart, switches_binary_log};
 use stored_program_scope::ProgramVariableScope;
 
@@ -137,7 +138,7 @@ impl GlobalVariables {
             instance_defaults.insert("port", i64::from(info.port).into());
         }
         let all = Self {
-            version: engine_version::selected_version(&info.parameters)?,
+            version: engine_version::selected_version(&info.parameters),
             session_defaults: RwLock::default(),
             global_only: RwLock::default(),
             transaction_limit: TransactionSizeLimit::default(),
@@ -179,7 +180,7 @@ impl GlobalVariables {
         let linked = linked_variable_assignment(name, &value);
         [(name, value)].into_iter().chain(linked).for_each(|(name, value)| self.put(name, value));
     }
-    /// Sets `@@innodb_read_only` and, as in Aurora, `@@read_only`.
+    /// Sets `@@innodb_read_only` and `@@read_only`.
     pub fn set_read_only(&self, read_only: bool) {
         for name in ["innodb_read_only", "read_only"] {
             self.put(name, read_only.into());
@@ -205,6 +206,10 @@ impl GlobalVariables {
         if name == "system_time_zone" {
             // The abbreviation changes with daylight saving time.
             return SqlTimeZone::system().current_abbreviation().into();
+        }
+        // A reader of Aurora version 3 shows its role only in `@@innodb_read_only` (nethalo/dbsafe#54).
+        if name == "read_only" && self.value("borealis_aurora_failures") == Value::Int(1) {
+            return Value::Int(0);
         }
         let session_defaults = || self.session_defaults.read().get(name).cloned();
         self.global_only.read().get(name).cloned().or_else(session_defaults).unwrap_or(Value::Null)

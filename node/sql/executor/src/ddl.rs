@@ -12,6 +12,7 @@ mod check_table;
 mod collation_weights;
 mod events;
 mod foreign_keys;
+mod key_columns;
 mod partitions;
 mod rebuild;
 mod recovery;
@@ -48,10 +49,11 @@ use node_tables::definition::{DatabaseDef, TableDef, TableState};
 use crate::binary_log::LoggedDdl;
 use crate::connection::QueryEngine;
 use crate::events::last_run_key;
+use crate::innodb_limits::{RECORD_TOO_LARGE_WARNING, RowFormat, check_counts, check_record_size};
 use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
-pub(crate) use foreign_keys::renames_any_column;
+pub(crate) use foreign_keys::{find_unique_key, renames_any_column};
 pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.
@@ -322,8 +324,10 @@ impl<'a> DdlExecutor<'a> {
             table.is_logged = table.temporary.is_none() && is_logging(txn)?;
             for key in table.foreign_keys.clone() {
                 executor.register_with_parent_table(txn, &table, &key)?;
+                key_columns::check_constraints_allow_actions(&table, &key)?;
             }
             executor.check_earlier_references(&table)?;
+            executor.check_innodb_limits(None, &table)?;
             executor.apply_session_settings(&mut table)?;
             executor.choose_weights(txn, (None, &mut table), true, &[])?;
             executor.require_format_support(table.format_version())?;
@@ -337,6 +341,25 @@ impl<'a> DdlExecutor<'a> {
             self.error_or_add_note(SqlError::table_exists(&table.name), if_not_exists)?;
         }
         Ok(!exists)
+    }
+
+    /// Refuses a definition that InnoDB cannot store, unless the table was already beyond the same limit.
+    fn check_innodb_limits(&self, old: Option<&TableDef>, new: &TableDef) -> SqlResult<()> {
+        if old.is_none_or(|old| check_counts(old).is_ok()) {
+            check_counts(new)?;
+        }
+        let check = |table| check_record_size(table, RowFormat::of(table));
+        let (Err(error), true) = (check(new), old.is_none_or(|old| check(old).is_ok())) else {
+            return Ok(());
+        };
+        if self.engine.context.session.lock().variables.is_enabled("innodb_strict_mode") {
+            return Err(error);
+        }
+        // The transaction may be a retry.
+        let mut warnings = self.warnings.borrow_mut();
+        warnings.retain(|warning| warning.code != RECORD_TOO_LARGE_WARNING);
+        warnings.push(SqlError::new(RECORD_TOO_LARGE_WARNING, error.message));
+        Ok(())
     }
 
     /// Fails with 1235 if some instance runs a release that cannot read this format version.

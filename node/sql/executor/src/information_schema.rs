@@ -15,6 +15,7 @@ mod performance_schema;
 mod processes;
 mod programs;
 mod tables;
+pub(crate) mod upgrade_prechecks;
 mod views;
 mod visibility;
 
@@ -300,6 +301,7 @@ fn server_table_rows(
             .map(|r| vec![text(r.server_id), text(r.session_id), Value::Double(r.replica_lag_ms)])
             .collect(),
         "BOREALIS_CONFLICTS" => conflicts::rows(catalog, ctx)?,
+        "BOREALIS_UPGRADE_PRECHECKS" => upgrade_prechecks::rows(catalog, ctx)?,
         "BOREALIS_USER_ERRORS" => faults::user_errors(ctx),
         "INNODB_CMP" | "INNODB_CMP_RESET" | "INNODB_CMPMEM" | "INNODB_CMPMEM_RESET" => {
             innodb::compression_rows(table)

@@ -20,6 +20,7 @@ mod found_rows;
 mod fulltext_search;
 mod help;
 pub mod information_schema;
+mod innodb_limits;
 mod interpreter;
 mod row_expressions;
 mod rows;

@@ -486,6 +486,7 @@ impl Session {
             // A READ ONLY transaction may still write temporary tables.
             read_only: read_only && session.temporary_tables.is_empty(),
             single_statement: alone,
+            is_listed: !alone,
             cluster_row_locks: self.context.instance.variables.has_cluster_row_locks(),
             lock_wait: variables.lock_wait_timeout(),
             killed: session.kill.flag(),

@@ -33,6 +33,9 @@ impl QueryEngine {
                 let text = format!("Variable '{name}' cannot be changed while a transaction is open");
                 Err(SqlError::new(1568, text))
             }
+            "sql_log_bin" if in_transaction => {
+                Err(SqlError::new(1694, "Cannot modify @@session.sql_log_bin inside a transaction"))
+            }
             "transaction_isolation" | "tx_isolation"
                 if is_serializable() && !self.store.supports_serializable() =>
             {

@@ -13,6 +13,7 @@ mod timestamp_defaults;
 pub(crate) mod view_dependencies;
 pub(crate) mod views;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use node_sql_catalog::plan::{CreateTableSelect, Ddl, TableReference};
@@ -345,6 +346,7 @@ impl Binder<'_> {
 
     pub(crate) fn bind_alter_table(&mut self, name: &QualifiedName, items: Vec<AlterItem>) -> SqlResult<Ddl> {
         let table = self.resolve_table(name)?;
+        check_columns_change_once(&table, &items)?;
         let (collation, is_converted) = altered_collation(&table, &items)?;
         let mut actions = Vec::new();
         let mut keys = table.foreign_keys.clone();
@@ -356,7 +358,7 @@ impl Binder<'_> {
                     let column = self.bind_column_def(&spec, collation)?;
                     reject_volatile_default(&column)?;
                     actions.push(AlterAction::AddColumn(column, position));
-                    actions.extend(column_constraints(&spec));
+                    actions.extend(column_constraints(&table, &spec)?);
                     nulls.extend(spec.explicit_null.then_some(spec.column.name));
                 }
                 AlterItem::Modify(old_name, spec, position) => {
@@ -368,7 +370,7 @@ impl Binder<'_> {
                         nulls.extend([old_name.clone(), column.name.clone()]);
                     }
                     actions.push(AlterAction::ModifyColumn { old_name, column, position });
-                    actions.extend(column_constraints(&spec));
+                    actions.extend(column_constraints(&table, &spec)?);
                 }
                 AlterItem::AddForeignKey(spec) => {
                     let (key, index) = build_foreign_key(spec, &table, &keys);
@@ -388,10 +390,12 @@ impl Binder<'_> {
                     }
                     actions.extend(options.comment.map(AlterAction::Comment));
                     actions.extend(options.auto_increment.map(AlterAction::AutoIncrement));
-                    if !options.display_only.is_empty() {
-                        let others =
-                            options.display_only.into_iter().map(|(name, value)| (name.to_owned(), value));
-                        actions.push(AlterAction::Options(others.collect()));
+                    // ENGINE is never stored, but it makes InnoDB rebuild the table.
+                    let engine = options.engine.map(|_| ("ENGINE", String::new()));
+                    let others = options.display_only.into_iter().chain(engine);
+                    let others: Vec<_> = others.map(|(name, value)| (name.to_owned(), value)).collect();
+                    if !others.is_empty() {
+                        actions.push(AlterAction::Options(others));
                     }
                 }
                 AlterItem::Convert(_) => actions.push(AlterAction::Collation(collation)),
@@ -568,15 +572,37 @@ fn convert_table_charset(table: &TableDef, chosen: Collation, actions: &mut Vec<
 
 /// Returns the table's new default collation, which applies to all clauses, and whether CONVERT TO sets it.
 fn altered_collation(table: &TableDef, items: &[AlterItem]) -> SqlResult<(Collation, bool)> {
-    let mut collation = table.collation;
+    let (mut converted, mut default) = (None, None);
     for item in items {
         match item {
-            AlterItem::Convert(spec) => return Ok((spec.resolve_or(table.collation)?, true)),
-            AlterItem::Options(options) => collation = options.collation.resolve()?.unwrap_or(collation),
+            AlterItem::Convert(spec) => converted = converted.or(Some(spec.resolve_or(table.collation)?)),
+            AlterItem::Options(options) => default = options.collation.resolve()?.or(default),
             _ => {}
         }
     }
-    Ok((collation, false))
+    if let Some([one, other]) =
+        converted.zip(default).map(|(one, other)| [one, other].map(|it| it.info().charset))
+        && one != other
+    {
+        return Err(SqlError::conflicting_declarations(one, other));
+    }
+    Ok((converted.or(default).unwrap_or(table.collation), converted.is_some()))
+}
+
+fn check_columns_change_once(table: &TableDef, items: &[AlterItem]) -> SqlResult<()> {
+    let mut names = items.iter().filter_map(|item| match item {
+        AlterItem::Modify(name, ..)
+        | AlterItem::SetDefault(name, _)
+        | AlterItem::Action(
+            AlterAction::RenameColumn { old_name: name, .. }
+            | AlterAction::SetDefault { column: name, .. }
+            | AlterAction::SetColumnVisibility { column: name, .. },
+        ) => Some(name),
+        _ => None,
+    });
+    let mut changed = HashSet::new();
+    let repeated = names.find(|name| !changed.insert(name.to_lowercase()));
+    repeated.map_or(Ok(()), |name| Err(SqlError::unknown_column(name, &table.name)))
 }
 
 /// Turns DROP CONSTRAINT of a primary key or unique index into DROP INDEX.
@@ -692,9 +718,21 @@ fn column_indexes(spec: &ColumnSpec) -> impl Iterator<Item = IndexSpec> {
 }
 
 /// Returns a column's inline indexes and CHECK constraints as ALTER TABLE actions.
-fn column_constraints(spec: &ColumnSpec) -> impl Iterator<Item = AlterAction> {
+fn column_constraints(table: &TableDef, spec: &ColumnSpec) -> SqlResult<Vec<AlterAction>> {
+    for check in &spec.checks {
+        if referenced_column_names(&check.expression)?.iter().any(|name| !spec.column.has_name(name)) {
+            let mut named = TableDef {
+                checks: [&table.checks[..], std::slice::from_ref(check)].concat(),
+                ..table.clone()
+            };
+            name_check_constraints(&mut named, table.checks.len())?;
+            return Err(SqlError::column_check_constraint_references_other_column(
+                &named.checks[table.checks.len()].name,
+            ));
+        }
+    }
     let checks = spec.checks.iter().cloned().map(AlterAction::AddCheck);
-    column_indexes(spec).map(AlterAction::AddIndex).chain(checks)
+    Ok(column_indexes(spec).map(AlterAction::AddIndex).chain(checks).collect())
 }
 
 /// Names the indexes and adds them to the table in MySQL's order: primary key, unique, non-unique, FULLTEXT.

@@ -136,8 +136,9 @@ impl Binder<'_> {
                 let (table, trigger) = self.bind_new_trigger(name, &table, *trigger, definer)?;
                 Statement::Ddl(Ddl::CreateTrigger { table, trigger, order: beside, if_not_exists })
             }
-            Ast::AlterTable(table, items) => self.bind_alter_table_statement(&table, items)?,
-            Ast::ChangeIndex(table, item) => self.bind_alter_table_statement(&table, vec![item])?,
+            Ast::AlterTable(table, items) | Ast::ChangeIndex(table, items) => {
+                self.bind_alter_table_statement(&table, items)?
+            }
             Ast::Restricted { statement, .. } => self.bind_statement(*statement)?,
         })
     }

@@ -55,6 +55,9 @@ impl Credential {
             ..Credential::default()
         }
     }
+    pub fn has_password(&self) -> bool {
+        self.native.is_some() || self.sha2.is_some() || self.salted.is_some()
+    }
     /// Like `new`, but also computes the salted hash that MySQL servers accept.
     pub fn with_salt(password: &str) -> Credential {
         let salted = if password.is_empty() { None } else { SaltedHash::new(password) };

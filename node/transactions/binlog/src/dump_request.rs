@@ -19,6 +19,8 @@ pub struct DumpRequest {
     pub start: DumpStart,
     /// Whether the dump waits for new events at the end of the log.
     pub follows: bool,
+    /// 0 for a client that is not a replica.
+    pub server_id: u32,
 }
 
 impl DumpRequest {
@@ -38,6 +40,6 @@ impl DumpRequest {
                 position.into(),
             )
         };
-        Some(Self { start, follows: flags & NON_BLOCKING == 0 && server_id != 0 })
+        Some(Self { start, follows: flags & NON_BLOCKING == 0 && server_id != 0, server_id })
     }
 }

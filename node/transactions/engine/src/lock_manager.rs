@@ -268,6 +268,8 @@ impl LockManagerState {
 pub(super) struct LockManager {
     inner: Mutex<LockManagerState>,
     next: AtomicU64,
+    /// The clients' transactions that have taken a snapshot, and when they did.
+    readers: Mutex<HashMap<LockOwner, (OpenTransaction, Instant)>>,
     /// Whether any transaction holds a gap lock.
     any_gap_locks: AtomicBool,
     pub(super) waits: LockWaitStats,
@@ -295,6 +297,20 @@ impl LockManager {
         });
         self.inner.lock().inboxes.insert(owner, inbox.clone());
         (owner, inbox)
+    }
+
+    /// Lists a transaction even while it has no lock, until the result is passed to [`LockManager::remove_reader`].
+    pub(super) fn add_reader(&self, options: &TxnOptions) -> LockOwner {
+        let reader = LockOwner(self.next.fetch_add(1, Ordering::Relaxed));
+        let (connection, isolation) = (options.connection, options.requested_isolation);
+        let listed =
+            OpenTransaction { id: reader.0 + 1, connection, isolation, ..OpenTransaction::default() };
+        self.readers.lock().insert(reader, (listed, runtime::now()));
+        reader
+    }
+
+    pub(super) fn remove_reader(&self, reader: LockOwner) {
+        self.readers.lock().remove(&reader);
     }
 
     /// Acquires a lock, waiting at most `wait`.
@@ -484,7 +500,7 @@ impl LockManager {
         }
     }
 
-    /// Lists the registered transactions with their held and requested locks.
+    /// Lists the open transactions with their held and requested locks.
     pub(super) fn list(&self) -> Vec<OpenTransaction> {
         let inner = self.inner.lock();
         let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::default();
@@ -500,6 +516,14 @@ impl LockManager {
             locks: locks.remove(owner).unwrap_or_default(),
         };
         let mut all: Vec<OpenTransaction> = inner.inboxes.iter().map(transaction).collect();
+        drop(inner);
+        for (reader, begun) in self.readers.lock().values() {
+            let age = runtime::elapsed(*begun);
+            match all.iter_mut().find(|other| other.connection == reader.connection) {
+                Some(locking) => locking.age = locking.age.max(age),
+                None => all.push(OpenTransaction { age, ..reader.clone() }),
+            }
+        }
         all.sort_by_key(|transaction| transaction.id);
         all
     }

@@ -61,6 +61,8 @@ pub struct EngineTxn {
     pub(super) cluster_locks: Option<ClusterRowLocks>,
     pub(super) grouping: GroupParticipation,
     pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
+    /// The entry that lists the transaction once it has taken a snapshot.
+    reader: Option<LockOwner>,
     /// The log positions of the transactions that wrote the row versions read so far. They may be ahead of
     /// what this instance has applied.
     pub(super) read_positions: VersionVector,
@@ -123,6 +125,7 @@ impl EngineTxn {
             cluster_locks: None,
             grouping: GroupParticipation::default(),
             owner: None,
+            reader: None,
             read_positions: VersionVector::new(),
             catalog_reads: KeyMap::default(),
             has_for_update_locks: false,
@@ -181,6 +184,9 @@ impl EngineTxn {
         if let Some((owner, _)) = self.owner.take() {
             self.engine.lock_manager.release(owner);
         }
+        if let Some(reader) = self.reader.take() {
+            self.engine.lock_manager.remove_reader(reader);
+        }
         self.release_cluster_locks();
         self.engine.transactions_bytes.fetch_sub(std::mem::take(&mut self.charged_bytes), Ordering::Relaxed);
     }
@@ -235,6 +241,9 @@ impl EngineTxn {
         if let Err(error) = self.engine.wait_for_writer_lease(self.read_context()) {
             self.snapshot.take().into_iter().for_each(|snapshot| self.engine.snapshots.release(snapshot));
             return Err(error);
+        }
+        if self.options.is_listed && self.reader.is_none() {
+            self.reader = Some(self.engine.lock_manager.add_reader(&self.options));
         }
         Ok(vector)
     }

@@ -268,6 +268,8 @@ pub struct TxnOptions {
     pub read_only: bool,
     /// The transaction is a single statement, which is retried if it loses a conflict with another instance.
     pub single_statement: bool,
+    /// [`RowStore::open_transactions`] includes the transaction from its first snapshot, not only from its first lock.
+    pub is_listed: bool,
     /// `borealis_row_locks = CLUSTER`: the transaction's row locks also block other instances.
     pub cluster_row_locks: bool,
     /// `innodb_lock_wait_timeout`.
@@ -288,7 +290,7 @@ pub trait DeadlockRecorder: std::fmt::Debug + Send + Sync {
     fn record(&self, open: Vec<OpenTransaction>, victim_connection: u64, refused: RowLock);
 }
 
-/// A transaction that holds or is waiting for a lock.
+/// A transaction that has a snapshot, or that holds or is waiting for a lock.
 #[derive(Clone, Debug, Default)]
 pub struct OpenTransaction {
     /// The transaction's ID, unique within this instance.
@@ -297,7 +299,7 @@ pub struct OpenTransaction {
     pub connection: u64,
     /// The isolation level that the session requested.
     pub isolation: IsolationLevel,
-    /// Time since the transaction took its first lock.
+    /// Time since the transaction took its first snapshot or lock.
     pub age: Duration,
     /// The transaction's locks, truncated for display.
     pub locks: Vec<RowLock>,

@@ -155,6 +155,11 @@ pub fn cluster_settings_key() -> Key {
     catalog_key(KIND_VOLUME_SETTINGS, &[b"cluster"])
 }
 
+/// Returns the key of the row that holds the engine version of the newest writer.
+pub fn engine_version_key() -> Key {
+    catalog_key(KIND_VOLUME_SETTINGS, &[b"engine"])
+}
+
 /// Returns the key of a stored procedure or function. Routine names are case-insensitive.
 pub fn routine_key(database: &str, name: &str, function: bool) -> Key {
     let kind = if function { KIND_FUNCTION } else { KIND_PROCEDURE };

@@ -15,6 +15,8 @@ use crate::format_versions;
 use crate::fulltext::TokenizerOptions;
 use crate::sort_order::COLLATION_VERSION;
 
+/// Error 1062 shows at most this much of a key.
+const SHOWN_KEY_BYTES_MAX: usize = 64;
 /// The ID of the first user table. Smaller IDs belong to the catalog.
 pub const FIRST_TABLE_ID: u32 = 16;
 
@@ -349,7 +351,32 @@ pub fn column_ordinals(table: &TableDef, names: &[String]) -> Vec<usize> {
 
 /// Returns error 1062 for a row whose key is already in a unique index.
 pub fn duplicate_entry(table: &TableDef, index: &IndexDef, row: &[Value]) -> SqlError {
-    let parts: Vec<String> =
-        index.columns.iter().map(|&c| row[c].display().unwrap_or_else(|| "NULL".to_owned())).collect();
-    SqlError::duplicate_entry(parts.join("-"), format!("{}.{}", table.name, index.name))
+    let part = |(part, column): (usize, &usize)| {
+        format_key_part(&table.columns[*column].ty, &row[*column], index.prefix_length(part))
+    };
+    let mut key = index.columns.iter().enumerate().map(part).collect::<Vec<_>>().join("-");
+    key.truncate(key.floor_char_boundary(SHOWN_KEY_BYTES_MAX));
+    SqlError::duplicate_entry(key, format!("{}.{}", table.name, index.name))
+}
+
+/// Formats a value without the bytes that would end or garble a message.
+fn format_key_part(ty: &ColumnType, value: &Value, prefix: Option<u32>) -> String {
+    let length = prefix.map_or(SHOWN_KEY_BYTES_MAX, |prefix| SHOWN_KEY_BYTES_MAX.min(prefix as usize));
+    let escape = |bytes: &[u8]| -> String {
+        let show = |byte: &u8| match byte {
+            b' '..=b'~' => char::from(*byte).to_string(),
+            _ => format!("\\x{byte:02X}"),
+        };
+        bytes.iter().take(length).map(show).collect()
+    };
+    match (ty, value) {
+        (_, Value::Null) => "NULL".to_owned(),
+        (ColumnType::Binary(_), Value::Bytes(bytes)) => {
+            escape(&bytes[..bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)])
+        }
+        (_, Value::Bytes(bytes)) => escape(bytes),
+        (ColumnType::Bit(_), Value::Int(bits)) => escape(&bits.to_be_bytes()[8 - ty.key_bytes()..]),
+        (ColumnType::Bit(_), Value::UInt(bits)) => escape(&bits.to_be_bytes()[8 - ty.key_bytes()..]),
+        _ => value.text().chars().take_while(|ch| *ch != '\0').take(length).collect(),
+    }
 }

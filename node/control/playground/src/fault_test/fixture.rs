@@ -6,7 +6,7 @@ use crds::cluster::{ClusterMode, IntOrString};
 use crds::manifest::AuroraClusterManifest;
 use crds::realism::RealismSpec;
 use node_app_test::{OPT_IN_PARAMETER, STALE_ENDPOINT_SECONDS, TestError};
-use node_setup::init_sql::LoadedScript;
+use node_setup::init_sql::{LoadedScript, decode_script};
 
 use super::TestArgs;
 use crate::ParameterValidator;
@@ -37,7 +37,8 @@ impl Fixture {
         }
         let mut setup = SqlSetup::default().resolve(&source).map_err(TestError::platform)?;
         for (number, path) in (1..).zip(&args.init) {
-            let text = fs::read_to_string(path).map_err(TestError::file("read", path))?;
+            let text = fs::read(path).and_then(|bytes| decode_script(bytes).map_err(std::io::Error::other));
+            let text = text.map_err(TestError::file("read", path))?;
             let name = format!("{number} ({:.50})", path.file_name().unwrap_or_default().to_string_lossy());
             setup.scripts.push(LoadedScript { name, text, is_secret: false });
         }

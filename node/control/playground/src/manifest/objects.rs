@@ -29,11 +29,13 @@ pub(super) fn objects_in(text: &str) -> Vec<Value> {
 
 impl ManifestOrigin {
     /// Returns the text under a key of a ConfigMap or Secret, or a message for the user.
-    pub(crate) fn referenced_text(
-        &self,
-        kind: &str,
-        KeyReference { name, key }: &KeyReference,
-    ) -> Result<String, String> {
+    pub(crate) fn referenced_text(&self, kind: &str, reference: &KeyReference) -> Result<String, String> {
+        String::from_utf8(self.referenced_bytes(kind, reference)?)
+            .map_err(|_| no_text_message(kind, reference))
+    }
+
+    pub(crate) fn referenced_bytes(&self, kind: &str, reference: &KeyReference) -> Result<Vec<u8>, String> {
+        let KeyReference { name, key } = reference;
         let matching = |text: &str| {
             objects_in(text)
                 .into_iter()
@@ -53,10 +55,17 @@ impl ManifestOrigin {
             }
             _ => return Err(format!("{kind} {name} is defined more than once")),
         };
-        let text = |field: &str| object[field][key].as_str().map(str::to_owned);
+        let (plain, encoded) = if kind == "Secret" { ("stringData", "data") } else { ("data", "binaryData") };
         let decoded =
-            || String::from_utf8(BASE64_STANDARD.decode(text("data")?.replace(['\r', '\n'], "")).ok()?).ok();
-        let text = if kind == "Secret" { text("stringData").or_else(decoded) } else { text("data") };
-        text.ok_or_else(|| format!("{kind} {name} has no UTF-8 text in the key {key}"))
+            || BASE64_STANDARD.decode(object[encoded][key].as_str()?.replace(['\r', '\n'], "")).ok();
+        object[plain][key]
+            .as_str()
+            .map(Vec::from)
+            .or_else(decoded)
+            .ok_or_else(|| no_text_message(kind, reference))
     }
+}
+
+fn no_text_message(kind: &str, KeyReference { name, key }: &KeyReference) -> String {
+    format!("{kind} {name} has no UTF-8 text in the key {key}")
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crds::cluster::ENGINE_VERSION_PARAMETER;
 use crds::names::Component;
 use crds::realism::RealismSpec;
 use node_api::client::{ClientError, NodeClient};
@@ -218,7 +219,12 @@ impl Supervisor {
             for request in requests {
                 let name = &request.instance;
                 match request.send().await {
-                    Ok(status) => waiting.extend(request.parameters_pending_restart(&status)),
+                    Ok(status) => {
+                        if let Some(reason) = status.refused.get(ENGINE_VERSION_PARAMETER) {
+                            return reply_to.send(ControlResponse::Rejected(reason.clone())).await;
+                        }
+                        waiting.extend(request.parameters_pending_restart(&status));
+                    }
                     Err(error) => {
                         let text = format!("cannot send the settings to {name}: {error}; they apply later");
                         return reply_to.send(ControlResponse::Rejected(text)).await;

@@ -117,21 +117,28 @@ impl Backend for SqlBackend {
         } else {
             None
         };
-        let Credential { native, sha2, salted, iam, .. } = account.credential;
-        let sha2 = sha2.or_else(|| self.instance.login_cache.cached_digest(salted.as_ref()?));
+        let (current, retained) = (&account.credential, account.retained_credential.as_ref());
+        let sha2 = |it: &Credential| {
+            it.sha2.or_else(|| self.instance.login_cache.cached_digest(it.salted.as_ref()?))
+        };
         Some(Account {
-            native,
-            sha2,
-            has_salted_hash: salted.is_some(),
-            uses_token: iam,
+            // The plugin is chosen before the password is known, so it must be able to verify both.
+            native: current.native.filter(|_| retained.is_none_or(|it| it.native.is_some())),
+            sha2: sha2(current),
+            retained_native: retained.and_then(|it| it.native),
+            retained_sha2: retained.and_then(sha2),
+            has_salted_hash: retained.into_iter().chain([current]).any(|it| it.salted.is_some()),
+            uses_token: current.iam,
             requires_tls: account.requires_tls,
             is_cluster_peer: false,
             login_error: closed,
         })
     }
     fn verify_password(&self, user: &str, host: &str, password: &[u8]) -> bool {
-        let salted = self.sessions.account(user, host).and_then(|account| account.credential.salted);
-        salted.is_some_and(|salted| self.instance.login_cache.verify_and_cache(&salted, password))
+        let Some(account) = self.sessions.account(user, host) else { return false };
+        let mut hashes =
+            [account.credential].into_iter().chain(account.retained_credential).filter_map(|it| it.salted);
+        hashes.any(|salted| self.instance.login_cache.verify_and_cache(&salted, password))
     }
     fn verify_token(&self, user: &str, reached: Option<SocketAddr>, token: &[u8]) -> bool {
         let refused = self.token_keys.verify_token(token, user, reached, now_seconds()).err();

@@ -34,7 +34,8 @@ pub(super) struct InstanceSqlHost {
     pub(super) incarnation: Incarnation,
     pub(super) volume: Arc<VolumeHandle>,
     pub(super) engine: Arc<Engine>,
-    pub(super) settings: Arc<SettingsManager>,
+    /// `None` for sessions that run before the server starts.
+    pub(super) settings: Option<Arc<SettingsManager>>,
     /// The connection registry, set as soon as the server is bound.
     pub(super) registry: OnceLock<Arc<ConnectionRegistry>>,
     pub(super) forwarding: Arc<ForwardingConnections>,
@@ -187,7 +188,7 @@ impl SessionHost for InstanceSqlHost {
         self.volume.set_simulated_delays(&SimulatedDelays::from_variables(variables).with_min_lag(lag));
     }
     fn binary_log_request(&self, _variables: &GlobalVariables) -> SqlResult<Option<bool>> {
-        self.settings.binary_log_request()
+        self.settings.as_ref().map_or(Ok(None), |settings| settings.binary_log_request())
     }
     fn storage_nodes(&self) -> u64 {
         self.volume.nodes as u64

@@ -90,8 +90,7 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
     if length > max_bytes { Err(key_too_long_error(max_bytes)) } else { Ok(length) }
 }
 
-/// Validates all columns of an index. FULLTEXT requires string columns with one collation, and has no length
-/// limit.
+/// Validates all columns of an index.
 fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlResult<()> {
     if columns.len() > KEY_PARTS_MAX {
         let text = format!("Too many key parts specified; max {KEY_PARTS_MAX} parts allowed");
@@ -106,13 +105,19 @@ fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Sql
     if spec.spatial {
         return check_spatial(table, columns, spec);
     }
+    if spec.fulltext {
+        return check_fulltext_columns(table, columns);
+    }
     let mut bytes = 0;
     for (ordinal, (_, prefix)) in columns.iter().zip(&spec.columns) {
-        let column = &table.columns[*ordinal];
-        if !spec.fulltext {
-            bytes += check_key_part(column, *prefix)?;
-            continue;
-        }
+        bytes += check_key_part(&table.columns[*ordinal], *prefix)?;
+    }
+    if bytes > KEY_BYTES_MAX { Err(key_too_long_error(KEY_BYTES_MAX)) } else { Ok(()) }
+}
+
+/// FULLTEXT requires string columns with one collation, and has no length limit.
+pub fn check_fulltext_columns(table: &TableDef, columns: &[usize]) -> SqlResult<()> {
+    for column in columns.iter().map(|ordinal| &table.columns[*ordinal]) {
         let is_string = matches!(
             column.ty,
             ColumnType::Char { .. } | ColumnType::VarChar { .. } | ColumnType::Text { .. }
@@ -122,7 +127,7 @@ fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Sql
             return Err(SqlError::new(1283, text));
         }
     }
-    if bytes > KEY_BYTES_MAX { Err(key_too_long_error(KEY_BYTES_MAX)) } else { Ok(()) }
+    Ok(())
 }
 
 /// Checks the key lengths of all indexes, which change with their columns and with the table's row format.

@@ -40,20 +40,35 @@ const DEFAULTS_IN_8_4: &[(&str, &str)] = &[
     ("version", "8.4.7"),
 ];
 
+/// Returns whether a parameter selects version 8.4.
+pub fn selects_8_4(name: &str, value: &str) -> bool {
+    parameter_definition(name).is_ok_and(|variable| {
+        variable.name == "borealis_engine_version"
+            && parse_parameter(name, variable, value).is_ok_and(|version| version.text() == "8.4")
+    })
+}
+
 /// Returns the version that a cluster's parameters select.
-pub(super) fn selected_version(parameters: &[(String, String)]) -> SqlResult<EngineVersion> {
-    for (name, value) in parameters {
-        let variable = parameter_definition(name)?;
-        if variable.name == "borealis_engine_version"
-            && parse_parameter(name, variable, value)?.text() == "8.4"
-        {
-            return Ok(EngineVersion::V8_4);
-        }
-    }
-    Ok(EngineVersion::V8_0)
+pub(super) fn selected_version(parameters: &[(String, String)]) -> EngineVersion {
+    let is_8_4 = parameters.iter().any(|(name, value)| selects_8_4(name, value));
+    if is_8_4 { EngineVersion::V8_4 } else { EngineVersion::V8_0 }
 }
 
 impl GlobalVariables {
+    /// Returns the variables that version 8.4 lacks, and to which the cluster's parameters give a value.
+    pub fn set_but_removed_in_8_4(&self) -> SqlResult<Vec<&'static str>> {
+        let (ineffective, mut names) = (self.ineffective_parameters(), Vec::new());
+        for name in REMOVED_IN_8_4 {
+            let variable = definitions::definition(name)?;
+            let is_ineffective =
+                ineffective.keys().any(|it| parameter_definition(it).is_ok_and(|it| it.name == *name));
+            if is_ineffective || self.has(variable) && self.value(name) != self.default_value(variable)? {
+                names.push(*name);
+            }
+        }
+        Ok(names)
+    }
+
     pub(super) fn has(&self, variable: &VariableDef) -> bool {
         let missing = if self.version.is_8_4() { REMOVED_IN_8_4 } else { ADDED_IN_8_4 };
         !missing.contains(&variable.name)

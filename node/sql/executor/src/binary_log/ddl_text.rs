@@ -5,12 +5,12 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
-use node_sql_parser::ast::{AccountChange, AccountSpec, AlterAction, EventSpec};
+use node_sql_parser::ast::{AccountChange, AccountSpec, AlterAction, EventSpec, OldPassword};
 use node_sql_parser::lexer::{Token, TokenKind, tokenize};
 use node_sql_parser::rewrite_for_replica;
 use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::quote_identifier;
+use node_sql_types::literals::{quote_identifier, upper_hex};
 use node_sql_types::schema::TableName;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::time_zone::SqlTimeZone;
@@ -92,7 +92,15 @@ impl LoggedDdl {
             Ddl::Accounts(AccountChange::Alter { accounts, .. })
                 if accounts.iter().any(|it| it.credential.is_some()) =>
             {
-                return Ok(changed_accounts(txn, accounts)?.into_iter().map(alter_user).collect());
+                let mut texts = Vec::new();
+                for account in changed_accounts(txn, accounts)? {
+                    let specs = accounts.iter().filter(|spec| spec.name == account.name);
+                    texts.extend(
+                        specs.filter_map(|spec| Some(old_password_text(&account, spec.old_password?))),
+                    );
+                    texts.push(alter_user(account));
+                }
+                return Ok(texts);
             }
             // The client's list may include temporary tables.
             Ddl::DropTable { tables, if_exists, .. } => {
@@ -134,6 +142,16 @@ fn changed_accounts(txn: &mut dyn StoreTxn, specs: &[AccountSpec]) -> SqlResult<
 fn alter_user(account: Account) -> String {
     let create = show_create_user(&Account { default_roles: Vec::new(), ..account }, true, true);
     create.replacen("CREATE USER", "ALTER USER IF EXISTS", 1)
+}
+
+fn old_password_text(account: &Account, change: OldPassword) -> String {
+    let (plugin, hash) =
+        (account.credential.plugin(), upper_hex(account.credential.auth_string().as_bytes()));
+    let clause = match change {
+        OldPassword::Retain => format!("IDENTIFIED WITH '{plugin}' AS 0x{hash} RETAIN CURRENT PASSWORD"),
+        OldPassword::Discard => "DISCARD OLD PASSWORD".to_owned(),
+    };
+    format!("ALTER USER IF EXISTS {} {clause}", account.name.quoted())
 }
 
 fn is_word(token: &Token, keyword: &str) -> bool {

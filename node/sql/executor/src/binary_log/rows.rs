@@ -7,8 +7,8 @@ use node_sql_types::types::Value;
 use node_store_api::row_store::StoreTxn;
 use node_tables::definition::TableDef;
 
-use super::replica_limits::check_row;
 use crate::connection::QueryEngine;
+use crate::innodb_limits::check_row;
 use crate::rows::with_txn;
 
 /// The hidden columns of functional indexes are not logged.

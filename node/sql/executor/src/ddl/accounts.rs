@@ -2,7 +2,7 @@
 
 use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::accounts::{Account, Accounts};
-use node_sql_parser::ast::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
+use node_sql_parser::ast::{AccountChange, AccountPolicyOption, AccountSpec, OldPassword, RoleSelection};
 use node_sql_parser::credentials::Credential;
 use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -260,16 +260,19 @@ impl DdlExecutor<'_> {
         }
         let text = "1 factor authentication method does not match against authentication policy. Please refer \
                     @@authentication_policy system variable.";
-        let (user, roles) = {
-            let session = context.session.lock();
-            (session.account.clone(), session.roles.clone())
-        };
-        let privileges = self.catalog.effective_privileges(&user, &roles)?.global();
-        if !privileges.contains(Privileges::AUTHENTICATION_POLICY_ADMIN) {
+        if !self.global_privileges()?.contains(Privileges::AUTHENTICATION_POLICY_ADMIN) {
             return Err(SqlError::new(4058, text));
         }
         self.warnings.borrow_mut().push(SqlError::new(4058, text));
         Ok(())
+    }
+
+    pub(super) fn global_privileges(&self) -> SqlResult<Privileges> {
+        let (user, roles) = {
+            let session = self.engine.context.session.lock();
+            (session.account.clone(), session.roles.clone())
+        };
+        Ok(self.catalog.effective_privileges(&user, &roles)?.global())
     }
 
     /// Drops accounts and returns the names of those that did not exist.
@@ -369,11 +372,21 @@ fn apply_account_spec(account: &mut Account, spec: &AccountSpec, now: u64) -> Sq
         return Err(SqlError::new(3892, text));
     }
     if let Some(credential) = &spec.credential {
-        account.credential = match spec.explicit_plugin {
+        let new = match spec.explicit_plugin {
             true => credential.clone(),
             false => credential.clone().for_plugin(account.credential.plugin()),
         };
+        if spec.old_password == Some(OldPassword::Retain) {
+            check_can_retain_password(account, &new)?;
+            account.retained_credential = Some(account.credential.clone());
+        } else if !new.has_password() || new.plugin() != account.credential.plugin() {
+            account.retained_credential = None;
+        }
+        account.credential = new;
         (account.expired, account.password_changed) = (false, now);
+    }
+    if spec.old_password == Some(OldPassword::Discard) {
+        account.retained_credential = None;
     }
     for rule in &spec.policy_options {
         let rules = &mut account.policy;
@@ -392,6 +405,28 @@ fn apply_account_spec(account: &mut Account, spec: &AccountSpec, now: u64) -> Sq
     account.requires_tls = spec.requires_tls.unwrap_or(account.requires_tls);
     account.attribute = spec.attribute.clone().or(account.attribute.take());
     Ok(())
+}
+
+fn check_can_retain_password(account: &Account, new: &Credential) -> SqlResult<()> {
+    let user = account.name.grantee();
+    let refused = |code, why| {
+        Err(SqlError::new(
+            code,
+            format!("Current password can not be retained for user {user} because {why}."),
+        ))
+    };
+    if new.plugin() != account.credential.plugin() {
+        refused(3894, "authentication plugin is being changed")
+    } else if !account.credential.has_password() {
+        Err(SqlError::new(
+            3878,
+            format!("Empty password can not be retained as second password for user {user}."),
+        ))
+    } else if !new.has_password() {
+        refused(3895, "new password is empty")
+    } else {
+        Ok(())
+    }
 }
 
 fn missing_account_error(who: &AccountName) -> SqlError {

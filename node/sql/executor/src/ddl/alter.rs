@@ -17,10 +17,11 @@ use node_tables::definition::{IndexDef, TableDef};
 use node_tables::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
 
 use super::DdlExecutor;
-use super::alter_algorithm::AlterAlgorithm;
+use super::alter_algorithm::Alteration;
 use super::altered_definition::{apply_alter_actions, is_column_replaced};
 use super::collation_weights::check_weights_before_publishing;
-use super::foreign_keys::{check_cascades, references_table};
+use super::foreign_keys::{check_cascades, references_table, renames_any_column};
+use super::key_columns::{check_added_fulltext_indexes, check_constraints_allow_actions};
 use super::partitions::{delete_partition_rows, deleted_rows_condition, needs_row_validation};
 use crate::auto_increment;
 use crate::connection::with_translate_context;
@@ -215,12 +216,20 @@ impl DdlExecutor<'_> {
         }
         let replaced = table.columns.iter().any(|column| is_column_replaced(&column.name, &request.parts));
         let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));
-        let algorithm =
-            AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks, self.strict);
-        algorithm.check_requested_clauses(actions)?;
-        let copied = algorithm.copies_rows();
-        if copied && table.is_logged {
-            self.check_renames_in_copy(&table, actions)?;
+        let children = self.children_of(&table)?;
+        let alteration = Alteration {
+            old: &table,
+            new: &draft,
+            actions,
+            foreign_key_checks: self.foreign_key_checks,
+            is_strict: self.strict,
+            renames_referenced_column: children
+                .iter()
+                .any(|child| renames_any_column(actions, &child.key().parent_columns)),
+        };
+        let copied = alteration.copies_rows()?;
+        if copied {
+            self.check_key_columns_in_copy(&table, &draft)?;
         }
         // A copy validates the values of virtual columns.
         let needs_rebuild = needs_rebuild || copied && draft.computes_columns_on_read();
@@ -444,13 +453,21 @@ impl DdlExecutor<'_> {
                 check_key_lengths(draft, self.strict)?;
             }
             self.update_own_constraints(table, &mut draft.clone())?;
+            self.check_referencing_tables(table, draft)?;
+            check_added_fulltext_indexes(table, draft)?;
             if check_row_size(table).is_ok() {
                 check_row_size(draft)?;
             }
+            self.check_innodb_limits(Some(table), draft)?;
             let context = &self.engine.context;
             with_translate_context(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;
         }
+        request.keys.iter().try_for_each(|key| self.check_new_key(draft, key))?;
         draft.foreign_keys.iter().try_for_each(|key| check_cascades(draft, key))?;
+        if table.foreign_keys.iter().all(|key| check_constraints_allow_actions(table, key).is_ok()) {
+            let mut keys = draft.foreign_keys.iter().chain(request.keys.iter().copied());
+            keys.try_for_each(|key| check_constraints_allow_actions(draft, key))?;
+        }
         if let Some(to) = request.name.filter(|to| **to != table.table_name() && table.temporary.is_none()) {
             let (key, database) = (table_key(&to.database, &to.table), database_key(&to.database));
             self.transaction(|_, txn| {

@@ -3,9 +3,11 @@
 //! Column names in the statement refer to the old definition, so two columns can swap names. DROP clauses are
 //! applied first, so a new key can reuse the name of a dropped one regardless of the order of the clauses.
 
+use std::collections::HashSet;
+
 use node_sql_catalog::schema::indexes::{
-    add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name_error, index_position,
-    no_such_key_error, non_redundant_indexes,
+    add_index, build_index_def, check_fulltext_columns, check_index_name, column_ordinal,
+    duplicate_key_name_error, index_position, no_such_key_error, non_redundant_indexes,
 };
 use node_sql_frontend::{check_auto_increment, name_check_constraints};
 use node_sql_parser::ast::{AlterAction, ColumnPosition};
@@ -99,8 +101,15 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
         let index = build_index_def(&table, spec)?;
         add_index(&mut table, index);
     }
+    let check_fulltext = |table: &TableDef| {
+        let mut indexes = table.indexes.iter().filter(|index| index.fulltext);
+        indexes.try_for_each(|index| check_fulltext_columns(table, &index.columns))
+    };
+    if check_fulltext(old).is_ok() {
+        check_fulltext(&table)?;
+    }
     let checks = table.checks.len();
-    actions.iter().try_for_each(|action| apply_option_action(&mut table, action))?;
+    actions.iter().try_for_each(|action| apply_option_action(old, &mut table, action))?;
     name_check_constraints(&mut table, checks)?;
     check_auto_increment(&table)?;
     Ok(table)
@@ -261,9 +270,12 @@ fn missing_key_error(table: &TableDef, name: &str) -> SqlError {
 
 /// Applies the RENAME INDEX actions, which may swap names.
 fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) -> SqlResult<()> {
+    let mut renamed = HashSet::new();
     for action in actions {
         let AlterAction::RenameIndex { old_name, new_name } = action else { continue };
-        let id = index_position(old, old_name).map(|ordinal| old.indexes[ordinal].id);
+        let id = index_position(old, old_name)
+            .map(|ordinal| old.indexes[ordinal].id)
+            .filter(|id| renamed.insert(*id));
         let ordinal = table.indexes.iter().position(|index| Some(index.id) == id);
         let ordinal = ordinal.ok_or_else(|| missing_key_error(table, old_name))?;
         check_index_name(new_name)?;
@@ -279,10 +291,12 @@ fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]
     Ok(())
 }
 
-fn apply_option_action(table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
+fn apply_option_action(old: &TableDef, table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
     match action {
         AlterAction::SetIndexVisibility { name, invisible } => {
-            let ordinal = index_position(table, name).ok_or_else(|| missing_key_error(table, name))?;
+            let ordinal =
+                index_position(table, name).filter(|at| table.indexes[*at].id < old.next_index_id.max(2));
+            let ordinal = ordinal.ok_or_else(|| missing_key_error(table, name))?;
             if table.indexes[ordinal].primary && *invisible {
                 return Err(SqlError::new(3522, "A primary key index cannot be invisible"));
             }

@@ -19,6 +19,7 @@ use node_tables::catalog_rows::{all_tables_range, decode, definition_key, matche
 use node_tables::definition::{IndexDef, TableDef, column_ordinals};
 use node_tables::encoding::decode_row;
 
+use super::alter_algorithm::column_with_id;
 use super::{DdlExecutor, write_table};
 use crate::foreign_keys::{find_supporting_index, has_parent, missing_parent_error};
 
@@ -47,6 +48,12 @@ impl ColumnRenameMap<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether a column of the new definition had another type.
+    fn has_new_type(&self, name: &str) -> bool {
+        let Some(column) = self.new.column(name).map(|at| &self.new.columns[at]) else { return false };
+        column_with_id(self.old, column.id).is_some_and(|before| before.ty != column.ty)
     }
 
     /// If a schema change leaves a foreign key's columns without a supporting index, returns the index that
@@ -118,20 +125,20 @@ pub(crate) fn renames_any_column(actions: &[AlterAction], columns: &[String]) ->
     })
 }
 
-fn index_needed_by_foreign_key_error(index: &IndexDef) -> SqlError {
+pub(super) fn index_needed_by_foreign_key_error(index: &IndexDef) -> SqlError {
     let text = format!("Cannot drop index '{}': needed in a foreign key constraint", index.name);
     SqlError::new(1553, text)
 }
 
 /// Returns whether two column types may be joined by a foreign key.
-fn are_types_compatible(one: &ColumnType, other: &ColumnType) -> bool {
+fn are_types_compatible(one: &ColumnType, other: &ColumnType, compares_collations: bool) -> bool {
     use ColumnType as T;
     match (one, other) {
         (T::Int { kind, unsigned, .. }, T::Int { kind: other, unsigned: sign, .. }) => {
             (kind, unsigned) == (other, sign)
         }
         (T::Char { collation, .. } | T::VarChar { collation, .. }, T::Char { .. } | T::VarChar { .. }) => {
-            other.collation() == Some(*collation)
+            !compares_collations || other.collation() == Some(*collation)
         }
         (T::Binary(_) | T::VarBinary(_), T::Binary(_) | T::VarBinary(_))
         | (T::DateTime(_) | T::Timestamp(_), T::DateTime(_) | T::Timestamp(_)) => true,
@@ -154,11 +161,22 @@ fn has_other_member_order(one: &ColumnType, other: &ColumnType) -> bool {
 
 /// Fails with 3780 if the referencing and referenced columns have incompatible types.
 fn check_types(child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
+    compare_types(child, key, parent, true)
+}
+
+fn compare_types(
+    child: &TableDef,
+    key: &ForeignKey,
+    parent: &TableDef,
+    compares_collations: bool,
+) -> SqlResult<()> {
     for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
         let (Some(own), Some(other)) = (child.column(column), parent.column(referenced)) else { continue };
         let (own, other) = (&child.columns[own].ty, &parent.columns[other].ty);
         let is_logged = child.is_logged || parent.is_logged;
-        if !are_types_compatible(own, other) || is_logged && has_other_member_order(own, other) {
+        if !are_types_compatible(own, other, compares_collations)
+            || is_logged && has_other_member_order(own, other)
+        {
             let text = format!(
                 "Referencing column '{column}' and referenced column '{referenced}' in foreign key constraint '{}' are incompatible.",
                 key.name
@@ -252,7 +270,7 @@ fn missing_in_parent_error(code: u16, what: &str, key: &ForeignKey) -> SqlError 
 }
 
 /// Returns a unique index that consists of exactly these columns.
-fn find_unique_key<'t>(table: &'t TableDef, columns: &[String]) -> Option<&'t IndexDef> {
+pub(crate) fn find_unique_key<'t>(table: &'t TableDef, columns: &[String]) -> Option<&'t IndexDef> {
     let columns = column_ordinals(table, columns);
     table
         .indexes
@@ -276,22 +294,23 @@ impl DdlExecutor<'_> {
 
     /// Checks the foreign keys that were created before their parent table, as happens when a dump is loaded.
     pub(super) fn check_earlier_references(&self, parent: &TableDef) -> SqlResult<()> {
-        // MySQL requires the parent's index even without `foreign_key_checks`, so a replica would stop.
-        if (parent.is_logged || self.requires_unique_parent_keys()) && parent.temporary.is_none() {
-            for reference in self.catalog.referencing_foreign_keys(parent)?.iter() {
-                let key = reference.key();
-                self.check_unique_parent_key(key, parent)?;
-                if parent.is_logged {
-                    check_types(&reference.table, key, parent)?;
-                }
-                if parent.is_logged
-                    && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
-                {
-                    return Err(missing_in_parent_error(1822, "index", key));
-                }
-            }
+        for reference in self.children_of(parent)? {
+            self.check_parent(&reference.table, reference.key(), parent)?;
         }
         Ok(())
+    }
+
+    /// Checks that the referenced columns exist, have suitable types, and have an index.
+    fn check_parent(&self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
+        if let Some(missing) = key.parent_columns.iter().find(|column| parent.column(column).is_none()) {
+            return Err(missing_in_parent_error(3734, &format!("column '{missing}'"), key));
+        }
+        check_types(child, key, parent)?;
+        self.check_unique_parent_key(key, parent)?;
+        match find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)) {
+            Some(_) => Ok(()),
+            None => Err(missing_in_parent_error(1822, "index", key)),
+        }
     }
 
     /// Validates a foreign key and locks its parent table. Returns `None` for a self-reference, or for a
@@ -318,37 +337,37 @@ impl DdlExecutor<'_> {
                 return Err(SqlError::new(1824, text));
             }
         };
-        let failed = |code, what: String| Err(missing_in_parent_error(code, &what, key));
-        if let Some(missing) = key.parent_columns.iter().find(|column| parent.column(column).is_none()) {
-            return failed(3734, format!("column '{missing}'"));
-        }
-        check_types(table, key, parent)?;
-        self.check_unique_parent_key(key, parent)?;
-        if (self.foreign_key_checks || parent.is_logged)
-            && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
-        {
-            return failed(1822, "index".to_owned());
-        }
+        self.check_parent(table, key, parent)?;
         Ok(other)
     }
 
-    /// Checks that the column types on both sides of a foreign key are compatible, unless
-    /// `foreign_key_checks` is off. Turning it off lets users alter the child and parent tables one after the
-    /// other, but a MySQL replica would refuse that.
-    fn check_changed_types(&self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
-        if self.foreign_key_checks || child.is_logged { check_types(child, key, parent) } else { Ok(()) }
+    /// Checks the types on both sides of an existing foreign key. Without `foreign_key_checks`, the tables can be
+    /// converted to another collation one after the other, which a MySQL replica would refuse. A key that an earlier
+    /// release has left with incompatible types then also allows changes to other columns.
+    fn check_changed_types(
+        &self,
+        (child, key, parent): (&TableDef, &ForeignKey, &TableDef),
+        has_new_types: bool,
+    ) -> SqlResult<()> {
+        let is_thorough = self.foreign_key_checks || child.is_logged;
+        if is_thorough || has_new_types { compare_types(child, key, parent, is_thorough) } else { Ok(()) }
     }
 
-    /// Refuses to rename a column of a foreign key in a statement for which MySQL copies the table, as MySQL does.
-    pub(super) fn check_renames_in_copy(&self, table: &TableDef, actions: &[AlterAction]) -> SqlResult<()> {
-        let children = self.catalog.referencing_foreign_keys(table)?;
-        let own = table.foreign_keys.iter().map(|key| &key.columns);
-        let mut columns = own.chain(children.iter().map(|child| &child.key().parent_columns));
-        if !columns.any(|columns| renames_any_column(actions, columns)) {
-            return Ok(());
-        }
-        let text = "ALGORITHM=COPY is not supported. Reason: Columns participating in a foreign key are renamed. Try ALGORITHM=INPLACE.";
-        Err(SqlError::new(1846, text))
+    /// Validates a new foreign key before the statement's algorithm is chosen, so that MySQL's error comes first.
+    pub(super) fn check_new_key(&self, table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
+        validate_foreign_key(table, key)?;
+        let other = self.catalog.permanent_table(&key.parent_database, &key.parent_table)?;
+        let parent = if references_table(key, table) { Some(table) } else { other.as_deref() };
+        parent
+            .filter(|parent| parent.view.is_none())
+            .map_or(Ok(()), |parent| self.check_parent(table, key, parent))
+    }
+
+    /// Validates the foreign keys of other tables against a new definition, before any row is copied.
+    pub(super) fn check_referencing_tables(&self, old: &TableDef, new: &TableDef) -> SqlResult<()> {
+        self.children_of(old)?
+            .iter()
+            .try_for_each(|child| self.updated_child(&child.table, old, new).map(drop))
     }
 
     /// Fails if another table has taken the name of a new constraint while the change was running.
@@ -402,12 +421,14 @@ impl DdlExecutor<'_> {
             return Err(SqlError::new(3855, text));
         }
         new.foreign_keys = keys;
+        let renamed = ColumnRenameMap { old, new };
         for key in &new.foreign_keys {
             check_nullable(new, key)?;
             let parent = self.catalog.permanent_table(&key.parent_database, &key.parent_table)?;
             let own = references_table(key, new);
             if let Some(parent) = parent.as_deref().filter(|_| !own).or(own.then_some(&*new)) {
-                self.check_changed_types(new, key, parent)?;
+                let mut columns = key.columns.iter().chain(key.parent_columns.iter().filter(|_| own));
+                self.check_changed_types((new, key, parent), columns.any(|name| renamed.has_new_type(name)))?;
             }
         }
         self.normalize_partitions(new)
@@ -491,7 +512,8 @@ impl DdlExecutor<'_> {
                 self.check_unique_parent_key(key, new)
                     .map_err(|_| index_needed_by_foreign_key_error(index))?;
             }
-            self.check_changed_types(unchanged, key, new)?;
+            let has_new_types = key.parent_columns.iter().any(|name| renamed.has_new_type(name));
+            self.check_changed_types((unchanged, key, new), has_new_types)?;
             key.parent_database.clone_from(&new.database);
             key.parent_table.clone_from(&new.name);
         }

@@ -1,21 +1,52 @@
 //! CREATE, ALTER and DROP for stored procedures, functions and triggers.
 
+use node_binlog_store::is_logging;
 use node_schema_change::check_not_changing;
 use node_sql_parser::parse_characteristics;
-use node_sql_types::accounts::GrantLevel;
+use node_sql_types::accounts::{GrantLevel, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::TableName;
 use node_sql_types::schema::programs::{Routine, RoutineCharacteristics, Trigger};
-use node_store_api::row_store::ReadMode;
+use node_sql_types::types::Value;
+use node_store_api::row_store::{ReadMode, StoreTxn};
 use node_tables::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
 use node_tables::definition::TableDef;
 
 use super::{DdlExecutor, write_table};
 
+const TRUST_ADVICE: &str = "(you *might* want to use the less safe log_bin_trust_function_creators variable)";
+
+/// Fails with 1418 unless the function declares that it is deterministic or changes no data.
+fn check_safe_function(declared: &RoutineCharacteristics) -> SqlResult<()> {
+    if declared.deterministic == Some(true) || matches!(declared.data, Some("NO SQL" | "READS SQL DATA")) {
+        return Ok(());
+    }
+    let text = format!(
+        "This function has none of DETERMINISTIC, NO SQL, or READS SQL DATA in its declaration and binary logging is enabled {TRUST_ADVICE}"
+    );
+    Err(SqlError::new(1418, text))
+}
+
 impl DdlExecutor<'_> {
     /// Returns the statement's start time in seconds since the Unix epoch.
     pub(super) fn now_seconds(&self) -> u64 {
         u64::try_from(self.now_micros / 1_000_000).unwrap_or(0)
+    }
+
+    /// Returns whether MySQL's restrictions on the creators of functions and triggers apply.
+    fn distrusts_program_creators(&self, txn: &mut dyn StoreTxn) -> SqlResult<bool> {
+        let trusts = self.engine.context.instance.variables.get("log_bin_trust_function_creators")?;
+        Ok(trusts == Value::Int(0) && is_logging(txn)?)
+    }
+
+    /// Fails with 1419 unless the session has one of the privileges.
+    fn require_trusted_creator(&self, one_of: Privileges) -> SqlResult<()> {
+        if self.global_privileges()?.intersects(one_of) {
+            return Ok(());
+        }
+        let text =
+            format!("You do not have the SUPER privilege and binary logging is enabled {TRUST_ADVICE}");
+        Err(SqlError::new(1419, text))
     }
 
     pub(super) fn create_routine(&mut self, routine: &Routine, if_not_exists: bool) -> SqlResult<()> {
@@ -27,6 +58,10 @@ impl DdlExecutor<'_> {
             let key = routine_key(&routine.database, &routine.name, function);
             if txn.lock(&key, executor.wait)?.is_some() {
                 return Ok(true);
+            }
+            if function && executor.distrusts_program_creators(txn)? {
+                check_safe_function(&parse_characteristics(&routine.characteristics)?)?;
+                executor.require_trusted_creator(Privileges::SUPER)?;
             }
             txn.put(key, encode(1, &Routine { created: executor.now_seconds(), ..routine.clone() })?)?;
             Ok(false)
@@ -56,7 +91,11 @@ impl DdlExecutor<'_> {
             };
             let mut routine: Routine = decode(&row)?;
             let before = parse_characteristics(&routine.characteristics)?;
-            routine.characteristics = before.merge(characteristics.clone()).to_string();
+            let after = before.merge(characteristics.clone());
+            if function && characteristics.data.is_some() && executor.distrusts_program_creators(txn)? {
+                check_safe_function(&after)?;
+            }
+            routine.characteristics = after.to_string();
             Ok(txn.put(key, encode(1, &routine)?)?)
         })
     }
@@ -96,6 +135,9 @@ impl DdlExecutor<'_> {
         if_not_exists: bool,
     ) -> SqlResult<()> {
         let exists = self.final_transaction(|executor, txn| {
+            if executor.distrusts_program_creators(txn)? {
+                executor.require_trusted_creator(Privileges::SUPER.union(Privileges::SET_USER_ID))?;
+            }
             let tables = scan_all(txn, &tables_range(&table.database), ReadMode::Latest)?;
             for (_, row) in tables {
                 let other: TableDef = decode(&row)?;

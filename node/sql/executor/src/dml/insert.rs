@@ -207,6 +207,12 @@ impl DmlExecutor<'_> {
             None if state.file.is_some() && column.default.is_none() && !column.nullable => {
                 Ok(implicit_default(&column.ty))
             }
+            // A missing field is NULL only if that is the default.
+            None if state.file.as_ref().is_some_and(|it| it.has_field_for(position))
+                && column.default.as_ref().is_some_and(|default| *default != ColumnDefault::Null) =>
+            {
+                Ok(implicit_default(&column.ty))
+            }
             None => self.default_value(column, state.row_number, strict).map_err(|error| {
                 let through =
                     insert.write_filter.as_ref().filter(|it| error.code == 1364 && !it.is_partition_list);

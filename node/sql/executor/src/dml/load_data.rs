@@ -39,7 +39,7 @@ impl DmlExecutor<'_> {
     ) -> SqlResult<()> {
         let kill = self.engine.context.session.lock().kill.flag();
         state.file = Some(LoadDataState { fields: fields.to_vec(), missing: 0 });
-        while let Some(row_fields) = rows.next_row()? {
+        while let Some(row_fields) = rows.next_row(fields.len())? {
             if kill.load(atomic::Ordering::SeqCst) {
                 return Err(SqlError::interrupted());
             }

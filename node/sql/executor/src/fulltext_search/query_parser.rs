@@ -1,7 +1,7 @@
 //! Parses the search string of MATCH ... AGAINST.
 
 use node_sql_types::error::{SqlError, SqlResult};
-use node_tables::fulltext::{TokenizerOptions, is_word_char, words};
+use node_tables::fulltext::{TokenizerOptions, words};
 
 /// The operator before a term IN BOOLEAN MODE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +85,6 @@ fn push_words(
 /// Fails with 1064 for an operator without a term, or for unbalanced parentheses.
 pub(super) fn parse_boolean_mode(text: &str, tokenizer: TokenizerOptions) -> SqlResult<SearchTerms> {
     let mut reader = BooleanModeParser { chars: text.chars().collect(), at: 0, depth: 0, tokenizer };
-    reader.split_hyphenated_words();
     let terms = reader.parse_terms()?;
     match reader.peek() {
         None => Ok(terms),
@@ -101,18 +100,6 @@ struct BooleanModeParser {
 }
 
 impl BooleanModeParser {
-    /// Replaces `-` and `+` inside words with spaces: `well-known` is two words without an operator.
-    fn split_hyphenated_words(&mut self) {
-        let mut quoted = false;
-        for at in 1..self.chars.len().max(1) - 1 {
-            quoted ^= self.chars[at - 1] == '"';
-            let [before, ch, behind] = [at - 1, at, at + 1].map(|at| self.chars[at]);
-            if !quoted && matches!(ch, '-' | '+') && is_word_char(before) && is_word_char(behind) {
-                self.chars[at] = ' ';
-            }
-        }
-    }
-
     /// Skips whitespace and returns the next character.
     fn peek(&mut self) -> Option<char> {
         while self.chars.get(self.at).is_some_and(|ch| ch.is_whitespace() || *ch == '%') {
@@ -215,7 +202,7 @@ mod tests {
             parse_boolean_mode("+well-known -(~a* \"b c\" @4) o'clock", tokenizer).expect("a search"),
             [
                 word(BooleanOperator::Must, "well", false),
-                word(BooleanOperator::None, "known", false),
+                word(BooleanOperator::MustNot, "known", false),
                 (
                     BooleanOperator::MustNot,
                     SearchTerm::Group(vec![

@@ -168,7 +168,7 @@ fn privilege_cells(privileges: Privileges) -> Vec<(&'static str, Value)> {
     cells.chain([("Grant_priv", y_or_n_cell(privileges.contains(Privileges::GRANT)))]).collect()
 }
 
-/// Returns the `User_attributes` column of `mysql.user`: the account's metadata and password locking policy.
+/// Returns the `User_attributes` column of `mysql.user`: the account's metadata, password locking policy and second password.
 fn user_attributes_cell(account: &Account) -> Value {
     let metadata = account.attribute.as_ref().map(|attribute| format!("\"metadata\": {attribute}"));
     let rules = &account.policy;
@@ -179,7 +179,10 @@ fn user_attributes_cell(account: &Account) -> Value {
             "\"Password_locking\": {{\"failed_login_attempts\": {most}, \"password_lock_time_days\": {days}}}"
         )
     });
-    let all: Vec<String> = metadata.into_iter().chain(locking).collect();
+    let retained = account.retained_credential.as_ref();
+    let retained =
+        retained.map(|it| format!("\"additional_password\": {}", serde_json::json!(it.auth_string())));
+    let all: Vec<String> = metadata.into_iter().chain(locking).chain(retained).collect();
     if all.is_empty() { Value::Null } else { text(format!("{{{}}}", all.join(", "))) }
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use node_binlog::{DumpRequest, DumpStart, EventDescription, FIRST_POSITION, file_name, parse_file_name};
 use node_binlog_store::{BinaryLog, LogReader, PurgeLimit};
+use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::log_position::{LogPosition, PositionRequest};
 use node_sql_catalog::plan::BinaryLogChange;
 use node_sql_parser::ast::ShowBinaryLog;
@@ -25,6 +26,31 @@ pub trait EventSink {
     fn event(&mut self, event: &[u8]) -> SqlResult<()>;
     /// Sends the queued events.
     fn flush(&mut self) -> SqlResult<()>;
+}
+
+/// A dump's entry in [`InstanceState::log_readers`].
+struct ReaderRegistration<'a> {
+    instance: &'a InstanceState,
+    identity: Option<String>,
+    connection: u64,
+}
+
+impl ReaderRegistration<'_> {
+    fn check_not_replaced(&self) -> SqlResult<()> {
+        let is_current = |identity| self.instance.log_readers.lock().get(identity) == Some(&self.connection);
+        if self.identity.as_ref().is_none_or(is_current) {
+            return Ok(());
+        }
+        let text =
+            "A replica with the same server_uuid/server_id as this replica has connected to the source";
+        Err(SqlError::new(FATAL_READ_ERROR, text))
+    }
+}
+
+impl Drop for ReaderRegistration<'_> {
+    fn drop(&mut self) {
+        self.instance.log_readers.lock().retain(|_, connection| *connection != self.connection);
+    }
 }
 
 impl Session {
@@ -73,7 +99,8 @@ impl Session {
         self.reset_transaction();
         let readers = &self.context.instance.log_metrics.readers;
         readers.fetch_add(1, Relaxed);
-        let result = self.send_events(request, checksum.eq_ignore_ascii_case("CRC32"), sink);
+        let registration = self.register_reader(request.server_id);
+        let result = self.send_events(request, checksum.eq_ignore_ascii_case("CRC32"), &registration, sink);
         readers.fetch_sub(1, Relaxed);
         // Clients give up after an error, but reconnect after a lost connection.
         result.map_err(|error| {
@@ -81,20 +108,33 @@ impl Session {
         })
     }
 
+    /// Replaces any reader with the same UUID, or with the same server ID if the client has set no UUID.
+    fn register_reader(&self, server_id: u32) -> ReaderRegistration<'_> {
+        let session = self.context.session.lock();
+        let uuid =
+            ["replica_uuid", "slave_uuid"].iter().find_map(|name| session.user_variable(name)?.display());
+        let identity = uuid.or_else(|| (server_id != 0).then(|| server_id.to_string()));
+        let (instance, connection) = (&*self.context.instance, session.connection_id);
+        drop(session);
+        instance.log_readers.lock().extend(identity.clone().map(|identity| (identity, connection)));
+        ReaderRegistration { instance, identity, connection }
+    }
+
     fn send_events(
         &self,
         request: DumpRequest,
         expects_checksum: bool,
+        registration: &ReaderRegistration<'_>,
         sink: &mut dyn EventSink,
     ) -> SqlResult<()> {
         let (instance, kill) = (&self.context.instance, &self.interrupt.kill);
-        let connection = self.context.session.lock().connection_id;
         let nanoseconds = self.dump_option("heartbeat_period").and_then(|text| text.parse::<f64>().ok());
         let heartbeat =
             nanoseconds.filter(|period| *period > 0.0).map(|period| Duration::from_nanos(period as u64));
         let mut reader = LogReader::open(&self.binary_log()?, request.start, expects_checksum)?;
         let mut last_sent = Instant::now();
         loop {
+            registration.check_not_replaced()?;
             let log = self.binary_log()?;
             let revision = log.head()?.map(|head| head.revision);
             let mut send = |event: &[u8]| {
@@ -103,6 +143,7 @@ impl Session {
                 sink.event(event)
             };
             while reader.read(&log, &mut send)? {
+                registration.check_not_replaced()?;
                 last_sent = Instant::now();
             }
             if heartbeat.is_some_and(|period| last_sent.elapsed() >= period) {
@@ -114,7 +155,7 @@ impl Session {
                 return Ok(());
             }
             if kill.wait(POLL_INTERVAL)
-                || instance.host.has_client_left(connection)
+                || instance.host.has_client_left(registration.connection)
                 || self.background.is_stopping.load(Relaxed)
             {
                 return Err(SqlError::disconnect());

@@ -22,6 +22,7 @@ use super::transactions::TransactionState;
 use super::{Session, SessionInterrupt, now_micros};
 use crate::connection::QueryEngine;
 use crate::information_schema::conflicts::{ConflictDescription, describe_conflicts};
+use crate::information_schema::upgrade_prechecks::upgrade_refusal;
 use crate::schema::SchemaCache;
 use crate::virtual_table::SystemTableProvider;
 
@@ -105,6 +106,11 @@ impl SessionManager {
         writer: bool,
     ) -> SqlResult<Option<VolumeSettings>> {
         self.open_internal()?.with_ddl_executor(|executor| executor.volume_settings(requested, writer))
+    }
+    /// Runs the prechecks for an upgrade to version 8.4, and returns the reason to refuse it.
+    pub fn upgrade_refusal(&self) -> SqlResult<Option<String>> {
+        let session = self.open_internal()?;
+        upgrade_refusal(&session.schema_view(), &session.context)
     }
     /// Publishes the address at which this writer accepts writes forwarded by replicas.
     pub fn publish_forwarding_address(&self, address: &WriteForwardingEndpoint) -> SqlResult<()> {

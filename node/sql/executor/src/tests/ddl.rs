@@ -6,6 +6,7 @@ mod crashes;
 mod definitions;
 mod earlier_releases;
 mod format_versions;
+mod innodb_limits;
 mod partitions;
 mod replica_temporary_tables;
 mod sort_order;

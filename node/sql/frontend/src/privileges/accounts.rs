@@ -45,15 +45,19 @@ impl Binder<'_> {
     pub(super) fn authorize_accounts(&self, principal: &Principal, change: &AccountChange) -> SqlResult<()> {
         // Every account may change its own password, but not its plugin or anything else.
         let own_password = |account: &AccountSpec| {
-            let AccountSpec { name: account_name, credential, current_password: replaces, .. } =
-                account.clone();
-            account_name == principal.account
-                && credential.is_some()
+            let AccountSpec { name, credential, current_password, old_password, .. } = account.clone();
+            let is_allowed = match old_password {
+                Some(_) => principal.require_global(Privileges::APPLICATION_PASSWORD_ADMIN).is_ok(),
+                None => credential.is_some(),
+            };
+            name == principal.account
+                && is_allowed
                 && *account
                     == AccountSpec {
-                        name: account_name,
+                        name,
                         credential,
-                        current_password: replaces,
+                        current_password,
+                        old_password,
                         ..AccountSpec::default()
                     }
         };

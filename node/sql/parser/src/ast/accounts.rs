@@ -13,6 +13,7 @@ pub struct AccountSpec {
     pub explicit_plugin: bool,
     /// The REPLACE clause, which must match the current password.
     pub current_password: Option<String>,
+    pub old_password: Option<OldPassword>,
     pub locked: Option<bool>,
     pub expired: Option<bool>,
     pub requires_tls: Option<bool>,
@@ -21,6 +22,13 @@ pub struct AccountSpec {
     pub attribute: Option<String>,
     /// The account's default roles, which only CREATE USER sets.
     pub default_roles: Vec<AccountName>,
+}
+
+/// RETAIN CURRENT PASSWORD or DISCARD OLD PASSWORD.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OldPassword {
+    Retain,
+    Discard,
 }
 
 /// A resource limit or password option of CREATE USER or ALTER USER.

@@ -348,7 +348,7 @@ pub enum Statement {
     PurgeLogsBefore(Expr),
     AlterTable(QualifiedName, Vec<AlterItem>),
     /// CREATE INDEX and DROP INDEX.
-    ChangeIndex(QualifiedName, AlterItem),
+    ChangeIndex(QualifiedName, Vec<AlterItem>),
     /// A statement that also requires global privileges. The account needs at least one privilege from each
     /// listed set.
     Restricted {

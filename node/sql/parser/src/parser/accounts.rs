@@ -7,7 +7,8 @@ use node_sql_types::name_case::fold_name;
 
 use super::Parser;
 use crate::ast::{
-    AccountChange, AccountPolicyOption, AccountSpec, DdlCommand, QualifiedName, RoleSelection, Statement,
+    AccountChange, AccountPolicyOption, AccountSpec, DdlCommand, OldPassword, QualifiedName, RoleSelection,
+    Statement,
 };
 use crate::credentials::{Credential, IAM_PLUGIN};
 use crate::lexer::TokenKind;
@@ -60,7 +61,7 @@ impl Parser<'_> {
             let (locked, expired) = (Some(true), Some(true));
             Ok(AccountSpec { name: p.parse_account_name()?, locked, expired, ..AccountSpec::default() })
         };
-        let accounts = if role { self.parse_list(new_role)? } else { self.parse_account_specs()? };
+        let accounts = if role { self.parse_list(new_role)? } else { self.parse_account_specs(false)? };
         Ok(account_statement(AccountChange::Create { accounts, if_not_exists, role }))
     }
 
@@ -74,7 +75,7 @@ impl Parser<'_> {
             return Ok(account_statement(AccountChange::DefaultRoles { roles, to: vec![name] }));
         }
         self.rewind(before);
-        let accounts = self.parse_account_specs()?;
+        let accounts = self.parse_account_specs(true)?;
         Ok(account_statement(AccountChange::Alter { accounts, if_exists, sets_password: false }))
     }
 
@@ -94,13 +95,16 @@ impl Parser<'_> {
     }
 
     /// Parses a list of accounts with their passwords, followed by options that apply to all of them.
-    fn parse_account_specs(&mut self) -> SqlResult<Vec<AccountSpec>> {
+    fn parse_account_specs(&mut self, is_alter: bool) -> SqlResult<Vec<AccountSpec>> {
         let mut accounts = self.parse_list(|p| {
             let mut spec = AccountSpec { name: p.parse_account_name()?, ..AccountSpec::default() };
             if p.skip_word("IDENTIFIED") {
                 spec.explicit_plugin = p.is_word("WITH");
                 spec.credential = Some(p.parse_credential()?);
                 spec.current_password = p.parse_if_keyword("REPLACE", Self::parse_string)?;
+                spec.old_password = is_alter.then(|| p.parse_retained_password()).flatten();
+            } else if is_alter && p.skip_word("DISCARD OLD PASSWORD") {
+                spec.old_password = Some(OldPassword::Discard);
             }
             Ok(spec)
         })?;
@@ -110,22 +114,22 @@ impl Parser<'_> {
             self.parse_account_option(&mut all)?;
         }
         for account in &mut accounts {
-            let AccountSpec {
-                name,
-                credential,
-                explicit_plugin: names_plugin,
-                current_password: replaces,
-                ..
-            } = std::mem::take(account);
+            let AccountSpec { name, credential, explicit_plugin, current_password, old_password, .. } =
+                std::mem::take(account);
             *account = AccountSpec {
                 name,
                 credential,
-                explicit_plugin: names_plugin,
-                current_password: replaces,
+                explicit_plugin,
+                current_password,
+                old_password,
                 ..all.clone()
             };
         }
         Ok(accounts)
+    }
+
+    fn parse_retained_password(&mut self) -> Option<OldPassword> {
+        self.skip_word("RETAIN CURRENT PASSWORD").then_some(OldPassword::Retain)
     }
 
     /// Parses the authentication clause after IDENTIFIED.
@@ -239,9 +243,10 @@ impl Parser<'_> {
         self.expect_op("=")?;
         self.reject_if(self.is_word("PASSWORD"))?;
         let credential = Some(Credential::with_salt(&self.parse_string()?));
-        let replaces = self.parse_if_keyword("REPLACE", Self::parse_string)?;
+        let current_password = self.parse_if_keyword("REPLACE", Self::parse_string)?;
+        let old_password = self.parse_retained_password();
         let accounts =
-            vec![AccountSpec { name, credential, current_password: replaces, ..AccountSpec::default() }];
+            vec![AccountSpec { name, credential, current_password, old_password, ..AccountSpec::default() }];
         Ok(account_statement(AccountChange::Alter { accounts, if_exists: false, sets_password: true }))
     }
 

@@ -6,8 +6,8 @@ use super::Parser;
 use super::ddl::VISIBILITY;
 use super::replica_text::Rewrite;
 use crate::ast::{
-    AlterAction, AlterItem, CollationSpec, ColumnPosition, Command, DdlCommand, PartitionChange, Statement,
-    TableElement, ViewOrProgramOptions,
+    AlterAction, AlterItem, CollationSpec, ColumnPosition, Command, DdlCommand, PartitionChange,
+    QualifiedName, Statement, TableElement, ViewOrProgramOptions,
 };
 use crate::lexer::TokenKind;
 
@@ -242,6 +242,19 @@ impl Parser<'_> {
             _ => {}
         }
         Ok(Some(action))
+    }
+
+    /// Parses the ALGORITHM and LOCK clauses that may end CREATE INDEX and DROP INDEX.
+    pub(super) fn parse_index_change(
+        &mut self,
+        table: QualifiedName,
+        action: AlterAction,
+    ) -> SqlResult<Statement> {
+        let mut items = vec![AlterItem::Action(action)];
+        while self.is_any_keyword(&["ALGORITHM", "LOCK"]) {
+            items.extend(self.parse_alter_action()?.map(AlterItem::Action));
+        }
+        Ok(Statement::ChangeIndex(table, items))
     }
 
     /// Parses one of the allowed keywords. Any other identifier fails with error `code`.

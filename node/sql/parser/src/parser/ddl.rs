@@ -18,8 +18,8 @@ use node_sql_types::types::{ColumnType, format_double};
 use super::Parser;
 use super::replica_text::Rewrite;
 use crate::ast::{
-    AlterAction, AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, DdlCommand, ForeignKeySpec,
-    IndexSpec, InsertKind, Statement, TableElement, TableOptions, ViewOrProgramOptions, WrittenDefault,
+    AlterAction, CollationSpec, ColumnSpec, CreateTable, CreateView, DdlCommand, ForeignKeySpec, IndexSpec,
+    InsertKind, Statement, TableElement, TableOptions, ViewOrProgramOptions, WrittenDefault,
 };
 use crate::column_types::with_collation;
 use crate::identifiers::check_database_name;
@@ -294,8 +294,7 @@ impl Parser<'_> {
         let spatial = kind == Some("SPATIAL");
         let mut index = IndexSpec { name, unique, spatial, ..self.parse_index_definition(fulltext)? };
         index.btree |= btree;
-        while self.skip_and_rewrite_option(&["ALGORITHM", "LOCK"], Rewrite::REMOVE) {}
-        Ok(Statement::ChangeIndex(table, AlterItem::Action(AlterAction::AddIndex(index))))
+        self.parse_index_change(table, AlterAction::AddIndex(index))
     }
 
     /// Parses `[USING …] (column, …) [options]` into a non-unique index.
@@ -724,11 +723,7 @@ impl Parser<'_> {
         if self.skip_word("INDEX") {
             let name = self.parse_any_identifier()?;
             let table = self.parse_after_keyword("ON", Self::parse_qualified_name)?;
-            let first = self.at;
-            self.skip_to_statement_end();
-            self.rewrite_from(first, Rewrite::REMOVE);
-            let action = AlterAction::DropIndex { name, if_exists: false };
-            return Ok(Statement::ChangeIndex(table, AlterItem::Action(action)));
+            return self.parse_index_change(table, AlterAction::DropIndex { name, if_exists: false });
         }
         if self.skip_word("VIEW") {
             let if_exists = self.skip_word("IF EXISTS");

@@ -110,3 +110,49 @@ fn upgrade_keeps_definitions_and_replaces_set_user_id() {
     admin.run("GRANT FLUSH_PRIVILEGES ON *.* TO u");
     user.run("FLUSH PRIVILEGES");
 }
+
+#[test]
+fn prechecks_list_what_the_upgrade_refuses_or_breaks() {
+    let server = TestServer::new().with_parameters(&[("expire_logs_days", "3")]);
+    let mut client = server.client();
+    assert_eq!(server.sessions().upgrade_refusal(), Ok(None));
+    for sql in [
+        "CREATE TABLE f (id DOUBLE AUTO_INCREMENT PRIMARY KEY, manual INT, KEY (manual))",
+        "CREATE TABLE k (name VARCHAR(20), PRIMARY KEY (name(5))) PARTITION BY KEY () PARTITIONS 2",
+        "CREATE TABLE c (n INT, CONSTRAINT loose FOREIGN KEY (n) REFERENCES f (manual))",
+        "CREATE TABLE gone (n INT); CREATE VIEW orphan AS SELECT n FROM gone; DROP TABLE gone",
+        "CREATE VIEW fine AS SELECT manual FROM f",
+        "CREATE PROCEDURE p() SELECT manual FROM f",
+        "CREATE PROCEDURE quoted() SELECT `manual` FROM f",
+        "CREATE TRIGGER g BEFORE INSERT ON c FOR EACH ROW SET @n = (SELECT MAX(manual) FROM f)",
+        "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO SHOW SLAVE STATUS",
+        "CREATE USER old IDENTIFIED WITH mysql_native_password BY 'x', mysql_router1 IDENTIFIED WITH mysql_native_password BY 'x'",
+    ] {
+        client.run(sql);
+    }
+    let query = "SELECT LEVEL, CHECK_ID, OBJECT_NAME FROM information_schema.BOREALIS_UPGRADE_PRECHECKS";
+    let found: Vec<String> = client
+        .run(query)
+        .rows
+        .iter()
+        .map(|row| row.iter().map(|it| it.text()).collect::<Vec<_>>().join(" "))
+        .collect();
+    let expected = [
+        "Error checkTableCommand test.orphan",
+        "Error columnDefinition test.f.id",
+        "Error deprecatedRouterAuthMethod 'mysql_router1'@'%'",
+        "Error partitionsWithPrefixKeys test.k",
+        "Warning authMethodUsage 'old'@'%'",
+        "Warning borealisRemovedParameter expire_logs_days",
+        "Warning borealisSyntax test.e",
+        "Warning borealisSyntax test.g",
+        "Warning borealisSyntax test.p",
+        "Warning foreignKeyReferences test.loose",
+        "Notice borealisChangedDefault require_secure_transport",
+        "Notice invalidPrivileges 'root'@'%'",
+    ];
+    assert_eq!(found, expected);
+    let refusal = server.sessions().upgrade_refusal().expect("the checks run");
+    assert!(refusal.is_some_and(|reason| reason.contains("test.orphan and 3 more")));
+    assert_eq!(server.login("old", "localhost").expect("it exists").error(query).0, 1227);
+}

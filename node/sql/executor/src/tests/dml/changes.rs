@@ -257,3 +257,27 @@ fn load_data_assignments_read_converted_columns_and_other_tables() {
     client.load(load, "007\ta\tb\n").expect("loaded");
     assert_eq!(client.rows("SELECT * FROM t"), "7,42,7-47,5");
 }
+
+#[test]
+fn missing_fields_of_a_file_get_zero_unless_the_default_is_null() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (id INT, a INT, b INT NOT NULL DEFAULT 5, c INT DEFAULT 6, d INT DEFAULT 7)");
+    client.load("LOAD DATA LOCAL INFILE 'f' INTO TABLE t (id, a, b, c)", "1\n").expect("loaded");
+    assert_eq!(client.rows("SELECT id, a IS NULL, b, c, d FROM t"), "1,1,0,0,7");
+}
+
+#[test]
+fn duplicate_key_is_escaped_and_shortened_as_in_mysql() {
+    let mut client = TestServer::new().client();
+    for (ty, key, value, shown) in [
+        ("BINARY(6)", "v", "0x419C0042", r"A\x9C\x00B".to_owned()),
+        ("VARBINARY(9)", "v(3)", "0x01020304", r"\x01\x02\x03".to_owned()),
+        ("BIT(8)", "v", "5", r"\x05".to_owned()),
+        ("TEXT", "v(5)", "'éabcdefgh'", "éabcd".to_owned()),
+        ("VARCHAR(300)", "v", "REPEAT('é', 250)", "é".repeat(32)),
+    ] {
+        client.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t (v {ty}, UNIQUE k ({key}))"));
+        let error = client.error(&format!("INSERT INTO t VALUES ({value}), ({value})"));
+        assert_eq!(error, (1062, format!("Duplicate entry '{shown}' for key 't.k'")));
+    }
+}

@@ -1,0 +1,220 @@
+//! Lists what an upgrade to version 8.4 would refuse or break.
+//!
+//! The names and levels of the checks are those of "Precheck descriptions for upgrading Aurora MySQL version 3 to
+//! version 8.4" in Aurora's user guide. Checks whose names start with `borealis` find what Aurora lets pass.
+
+use node_sql_catalog::accounts::builtin::builtin_accounts;
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::schema::partitions::partitioning_columns;
+use node_sql_catalog::variables::GlobalVariables;
+use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
+use node_sql_parser::credentials::NATIVE_PLUGIN;
+use node_sql_parser::parse_program;
+use node_sql_parser::program_rules::ProgramKind;
+use node_sql_types::accounts::Privileges;
+use node_sql_types::engine_version::EngineVersion;
+use node_sql_types::error::SqlResult;
+use node_sql_types::schema::partitions::PartitionMethod;
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::types::{ColumnType, Value};
+use node_tables::definition::TableDef;
+
+use super::text;
+use super::views::resolve_view_columns;
+use crate::ddl::find_unique_key;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    /// The upgrade is refused.
+    Error,
+    Warning,
+    Notice,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Finding {
+    level: Level,
+    check: &'static str,
+    object: String,
+    description: String,
+}
+
+struct Prechecks<'a> {
+    catalog: &'a dyn Catalog,
+    findings: Vec<Finding>,
+}
+
+/// Returns the findings, the most severe first.
+fn findings(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Finding>> {
+    let mut checks = Prechecks { catalog, findings: Vec::new() };
+    for database in catalog.databases()? {
+        for table in catalog.all_tables(&database.name)?.iter().filter(|table| table.temporary.is_none()) {
+            if let Err(error) = resolve_view_columns(table, catalog, ctx) {
+                checks.add(Level::Error, "checkTableCommand", name_of(table), error.message);
+            }
+            checks.check_table(table)?;
+        }
+    }
+    checks.check_programs()?;
+    checks.check_accounts()?;
+    checks.check_variables(&ctx.instance.variables)?;
+    checks.findings.sort();
+    Ok(checks.findings)
+}
+
+/// Returns the rows of `BOREALIS_UPGRADE_PRECHECKS`.
+pub(super) fn rows(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
+    let row = |it: Finding| {
+        vec![text(format!("{:?}", it.level)), text(it.check), text(it.object), text(it.description)]
+    };
+    Ok(findings(catalog, ctx)?.into_iter().map(row).collect())
+}
+
+/// Returns why the upgrade is refused, if it is.
+pub(crate) fn upgrade_refusal(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Option<String>> {
+    let mut errors = findings(catalog, ctx)?;
+    errors.retain(|finding| finding.level == Level::Error);
+    Ok(errors.first().map(|first| {
+        let more = if errors.len() > 1 { format!(" and {} more", errors.len() - 1) } else { String::new() };
+        format!(
+            "The cluster keeps version 8.0, because the prechecks for 8.4 have failed for {}{more}. \
+             The command `upgrade-check` lists the errors",
+            first.object
+        )
+    }))
+}
+
+fn name_of(table: &TableDef) -> String {
+    format!("{}.{}", table.database, table.name)
+}
+
+impl Prechecks<'_> {
+    fn add(&mut self, level: Level, check: &'static str, object: String, description: impl Into<String>) {
+        self.findings.push(Finding { level, check, object, description: description.into() });
+    }
+
+    fn check_table(&mut self, table: &TableDef) -> SqlResult<()> {
+        for column in table.columns.iter().filter(|column| column.auto_increment && table.view.is_none()) {
+            if matches!(column.ty, ColumnType::Float { .. } | ColumnType::Double { .. }) {
+                let advice =
+                    "A floating-point column cannot be AUTO_INCREMENT. Change it to an integer type.";
+                self.add(
+                    Level::Error,
+                    "columnDefinition",
+                    format!("{}.{}", name_of(table), column.name),
+                    advice,
+                );
+            }
+        }
+        let rules = table.partitioning.iter().flat_map(|all| all.subpartition_rule.iter().chain([&all.rule]));
+        for rule in rules.filter(|rule| rule.method == PartitionMethod::Key) {
+            for name in partitioning_columns(rule, table) {
+                let has_prefix = table.indexes.iter().filter(|index| index.unique).any(|index| {
+                    let mut parts = index.columns.iter().enumerate();
+                    parts.any(|(part, at)| {
+                        table.columns[*at].has_name(&name) && index.prefix_length(part).is_some()
+                    })
+                });
+                if has_prefix {
+                    let advice = format!(
+                        "The table is partitioned by KEY on '{name}', of which a unique key has only a prefix. \
+                         Index the whole column, or change the partitioning."
+                    );
+                    self.add(Level::Error, "partitionsWithPrefixKeys", name_of(table), advice);
+                }
+            }
+        }
+        for key in &table.foreign_keys {
+            let parent = self.catalog.permanent_table(&key.parent_database, &key.parent_table)?;
+            if parent.is_some_and(|parent| find_unique_key(&parent, &key.parent_columns).is_none()) {
+                let advice = format!(
+                    "The foreign key of '{}' does not reference a whole unique key of '{}', so it cannot be created \
+                     again while restrict_fk_on_non_standard_key is on.",
+                    table.name, key.parent_table
+                );
+                self.add(
+                    Level::Warning,
+                    "foreignKeyReferences",
+                    format!("{}.{}", table.database, key.name),
+                    advice,
+                );
+            }
+        }
+        for trigger in &table.triggers {
+            let object = format!("{}.{}", table.database, trigger.name);
+            self.check_syntax("trigger", object, compile_trigger(table, trigger, EngineVersion::V8_4));
+        }
+        Ok(())
+    }
+
+    fn check_programs(&mut self) -> SqlResult<()> {
+        for routine in self.catalog.routines()? {
+            if system_tables::databases().any(|name| name == routine.database) {
+                continue;
+            }
+            let kind = if routine.returns.is_some() { "function" } else { "procedure" };
+            let object = format!("{}.{}", routine.database, routine.name);
+            self.check_syntax(kind, object, compile_routine(routine, EngineVersion::V8_4));
+        }
+        for event in self.catalog.events()?.iter() {
+            let mode = SqlMode::from_stored(&event.sql_mode).with_version(EngineVersion::V8_4);
+            let (database, charsets) = (Some(event.database.as_str()), Some(&event.creation_context));
+            let parsed = parse_program(&event.body, mode, database, &[], ProgramKind::Procedure, charsets);
+            self.check_syntax("event", format!("{}.{}", event.database, event.name), parsed);
+        }
+        Ok(())
+    }
+
+    fn check_syntax<T>(&mut self, kind: &str, object: String, parsed: SqlResult<T>) {
+        if let Err(error) = parsed {
+            let place = error
+                .message
+                .find(" near '")
+                .map_or(format!(": {}", error.message), |at| error.message[at..].to_owned());
+            let advice = format!(
+                "The {kind} will fail with error {}{place}. Quote new reserved words, and replace removed statements.",
+                error.code
+            );
+            self.add(Level::Warning, "borealisSyntax", object, advice);
+        }
+    }
+
+    fn check_accounts(&mut self) -> SqlResult<()> {
+        let builtin = builtin_accounts();
+        for account in self.catalog.accounts()?.iter().filter(|account| !builtin.contains(account)) {
+            if account.credential.plugin() == NATIVE_PLUGIN {
+                let (level, check) = match account.name.user.starts_with("mysql_router") {
+                    true => (Level::Error, "deprecatedRouterAuthMethod"),
+                    false => (Level::Warning, "authMethodUsage"),
+                };
+                let advice = "The account uses the deprecated mysql_native_password. Change it to caching_sha2_password.";
+                self.add(level, check, account.name.grantee(), advice);
+            }
+            if account.grants.iter().any(|grant| grant.privileges.contains(Privileges::SET_USER_ID)) {
+                let advice =
+                    "SET_ANY_DEFINER and ALLOW_NONEXISTENT_DEFINER replace the account's SET_USER_ID.";
+                self.add(Level::Notice, "invalidPrivileges", account.name.grantee(), advice);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_variables(&mut self, variables: &GlobalVariables) -> SqlResult<()> {
+        for name in ["default_authentication_plugin", "authentication_policy"] {
+            if variables.get(name).is_ok_and(|value| value.text().contains(NATIVE_PLUGIN)) {
+                let advice = "The parameter selects the deprecated mysql_native_password.";
+                self.add(Level::Warning, "deprecatedDefaultAuth", name.to_owned(), advice);
+            }
+        }
+        for name in variables.set_but_removed_in_8_4()? {
+            let advice = "Version 8.4 does not have this parameter. Remove it.";
+            self.add(Level::Warning, "borealisRemovedParameter", name.to_owned(), advice);
+        }
+        if !variables.version.is_8_4() && variables.get("require_secure_transport")? == Value::Int(0) {
+            let advice = "Clients without TLS will be refused, unless you set this parameter to OFF.";
+            self.add(Level::Notice, "borealisChangedDefault", "require_secure_transport".to_owned(), advice);
+        }
+        Ok(())
+    }
+}
