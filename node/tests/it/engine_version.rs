@@ -41,7 +41,7 @@ fn upgrade_waits_for_the_prechecks(manifest: TestManifest) {
     assert_eq!((session.server_version().1, warning()), (0, true));
     run(&mut session, "DROP VIEW v");
     poll(DEFAULT_TIMEOUT, || (!warning()).then_some(())).expect("the prechecks run again");
-    assert!(cluster.playground(&["upgrade-check", "-o", "json"]).contains(r#""passed": true"#));
+    assert!(cluster.playground(&["upgrade-check", "-o", "json"]).contains(r#""passed":true"#));
 
     let mut session = restart_as_8_4();
     assert_eq!(session.server_version().1, 4);

@@ -238,7 +238,11 @@ impl Alteration<'_> {
     }
 
     fn moves_virtual_columns(&self) -> bool {
-        self.kept_columns().any(|(old, _)| old.is_virtual() && self.has_new_position(old))
+        // MySQL keeps the hidden columns of functional indexes last.
+        let follows_new_column =
+            |column: &ColumnDef| column.functional_index_expression().is_some() && self.changes_column_list();
+        self.kept_columns()
+            .any(|(old, _)| old.is_virtual() && self.has_new_position(old) || follows_new_column(old))
     }
 
     fn moves_auto_increment_column(&self) -> bool {

@@ -6,7 +6,6 @@
 use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::schema::partitions::partitioning_columns;
 use node_sql_catalog::variables::GlobalVariables;
 use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
 use node_sql_parser::credentials::NATIVE_PLUGIN;
@@ -15,7 +14,6 @@ use node_sql_parser::program_rules::ProgramKind;
 use node_sql_types::accounts::Privileges;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::SqlResult;
-use node_sql_types::schema::partitions::PartitionMethod;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnType, Value};
 use node_tables::definition::TableDef;
@@ -105,24 +103,6 @@ impl Prechecks<'_> {
                     format!("{}.{}", name_of(table), column.name),
                     advice,
                 );
-            }
-        }
-        let rules = table.partitioning.iter().flat_map(|all| all.subpartition_rule.iter().chain([&all.rule]));
-        for rule in rules.filter(|rule| rule.method == PartitionMethod::Key) {
-            for name in partitioning_columns(rule, table) {
-                let has_prefix = table.indexes.iter().filter(|index| index.unique).any(|index| {
-                    let mut parts = index.columns.iter().enumerate();
-                    parts.any(|(part, at)| {
-                        table.columns[*at].has_name(&name) && index.prefix_length(part).is_some()
-                    })
-                });
-                if has_prefix {
-                    let advice = format!(
-                        "The table is partitioned by KEY on '{name}', of which a unique key has only a prefix. \
-                         Index the whole column, or change the partitioning."
-                    );
-                    self.add(Level::Error, "partitionsWithPrefixKeys", name_of(table), advice);
-                }
             }
         }
         for key in &table.foreign_keys {

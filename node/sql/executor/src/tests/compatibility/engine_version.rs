@@ -118,7 +118,6 @@ fn prechecks_list_what_the_upgrade_refuses_or_breaks() {
     assert_eq!(server.sessions().upgrade_refusal(), Ok(None));
     for sql in [
         "CREATE TABLE f (id DOUBLE AUTO_INCREMENT PRIMARY KEY, manual INT, KEY (manual))",
-        "CREATE TABLE k (name VARCHAR(20), PRIMARY KEY (name(5))) PARTITION BY KEY () PARTITIONS 2",
         "CREATE TABLE c (n INT, CONSTRAINT loose FOREIGN KEY (n) REFERENCES f (manual))",
         "CREATE TABLE gone (n INT); CREATE VIEW orphan AS SELECT n FROM gone; DROP TABLE gone",
         "CREATE VIEW fine AS SELECT manual FROM f",
@@ -141,7 +140,6 @@ fn prechecks_list_what_the_upgrade_refuses_or_breaks() {
         "Error checkTableCommand test.orphan",
         "Error columnDefinition test.f.id",
         "Error deprecatedRouterAuthMethod 'mysql_router1'@'%'",
-        "Error partitionsWithPrefixKeys test.k",
         "Warning authMethodUsage 'old'@'%'",
         "Warning borealisRemovedParameter expire_logs_days",
         "Warning borealisSyntax test.e",
@@ -153,6 +151,6 @@ fn prechecks_list_what_the_upgrade_refuses_or_breaks() {
     ];
     assert_eq!(found, expected);
     let refusal = server.sessions().upgrade_refusal().expect("the checks run");
-    assert!(refusal.is_some_and(|reason| reason.contains("test.orphan and 3 more")));
+    assert!(refusal.is_some_and(|reason| reason.contains("test.orphan and 2 more")));
     assert_eq!(server.login("old", "localhost").expect("it exists").error(query).0, 1227);
 }

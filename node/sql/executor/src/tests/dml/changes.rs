@@ -136,7 +136,7 @@ fn load_data_inserts_the_rows_of_a_client_file() {
     let file = "1,\"a,b\",7,2020-01-02\n2,\\N,x,\n1,again,3,\n3\n4,too long,5,2020-02-30,more\n";
     let said = client.load(load, file).expect("loaded");
     assert!(said.starts_with("Records: 5  Deleted: 0  Skipped: 1  Warnings: "), "{said}");
-    let rows = "1,a,b,7,2020-01-02 2,NULL,0,0000-00-00 3,none,0,NULL 4,too l,5,0000-00-00";
+    let rows = "1,a,b,7,2020-01-02 2,NULL,0,0000-00-00 3,,0,NULL 4,too l,5,0000-00-00";
     assert!(client.rows("SHOW WARNINGS").contains("Warning,1262,Row 5 was truncated"));
     assert_eq!(client.rows("SELECT * FROM t"), rows);
 

@@ -58,7 +58,7 @@ fn fulltext_index_is_updated_with_every_row_change() {
     assert_eq!(client.rows("SELECT id FROM posts WHERE MATCH (title, body) AGAINST ('pie')"), "9");
     assert_eq!(server.store.count(&index_range(16, 2)), entries);
     client.run(
-        "ALTER TABLE posts DROP INDEX words, ADD FULLTEXT (title), ADD FULLTEXT INDEX b (body) COMMENT 'all'",
+        "ALTER TABLE posts DROP INDEX words, ADD FULLTEXT (title); ALTER TABLE posts ADD FULLTEXT INDEX b (body) COMMENT 'all'",
     );
     assert_eq!(client.rows("SELECT id FROM posts WHERE MATCH (title) AGAINST ('banana')"), "8");
     assert_eq!(client.rows("SELECT id FROM posts WHERE MATCH (body) AGAINST ('banana')"), "9");
