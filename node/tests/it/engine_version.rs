@@ -4,6 +4,9 @@ use mysql::Conn;
 
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, run};
 
+const VERSION_8_4: &str = "  engineVersion: '8.4'\n  parameters: {require_secure_transport: 'OFF'}\n";
+const BREAK_VIEW: &str = "CREATE TABLE t (n INT); CREATE OR REPLACE VIEW v AS SELECT n FROM t; DROP TABLE t";
+
 #[test]
 fn upgrade_keeps_the_data_and_requires_tls() {
     let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
@@ -24,15 +27,13 @@ fn upgrade_waits_for_the_prechecks(manifest: TestManifest) {
     let cluster = PlaygroundFixture::up(&manifest, &[]);
     let endpoint = &cluster.write_endpoints()[0];
     let restart_as_8_4 = || {
-        let extra_spec = "  engineVersion: '8.4'\n  parameters: {require_secure_transport: 'OFF'}\n";
         cluster.playground(&["down", "--keep-data"]);
-        cluster.replace_manifest(&TestManifest { extra_spec, ..manifest }.yaml());
+        cluster.replace_manifest(&TestManifest { extra_spec: VERSION_8_4, ..manifest }.yaml());
         cluster.restart();
         cluster.connect(endpoint)
     };
     let warning = || cluster.playground(&["status"]).contains("prechecks for 8.4 have failed for app.v");
-    let break_view = "CREATE TABLE t (n INT); CREATE OR REPLACE VIEW v AS SELECT n FROM t; DROP TABLE t";
-    run(&mut cluster.connect(endpoint), break_view);
+    run(&mut cluster.connect(endpoint), BREAK_VIEW);
     let output = cluster.try_playground(&["upgrade-check"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&output.stdout).starts_with("Error: app.v (checkTableCommand)"));
@@ -45,8 +46,32 @@ fn upgrade_waits_for_the_prechecks(manifest: TestManifest) {
 
     let mut session = restart_as_8_4();
     assert_eq!(session.server_version().1, 4);
-    run(&mut session, break_view);
+    run(&mut session, BREAK_VIEW);
     assert_eq!((restart_as_8_4().server_version().1, warning()), (4, false), "a finished upgrade stays");
+}
+
+#[test]
+fn failover_during_an_upgrade_does_not_undo_it() {
+    let manifest = TestManifest { instances: 2, ..TestManifest::small() };
+    let cluster = PlaygroundFixture::up(&manifest, &[]);
+    run(&mut cluster.connect("cluster"), BREAK_VIEW);
+    cluster.playground(&["down", "--keep-data"]);
+    cluster.replace_manifest(&TestManifest { extra_spec: VERSION_8_4, ..manifest }.yaml());
+    cluster.restart();
+    run(&mut cluster.connect("cluster"), "DROP VIEW v");
+    let replica = cluster.replica();
+    cluster.playground(&["kill", &replica]);
+    cluster.playground(&["start", &replica]);
+    for minor_version in [4, 0] {
+        cluster.wait_until_ready();
+        cluster.playground(&["failover"]);
+        let mut session = cluster.connect("cluster");
+        assert_eq!(session.server_version().1, minor_version);
+        run(&mut session, BREAK_VIEW);
+    }
+    cluster.playground(&["down", "--keep-data"]);
+    cluster.restart();
+    assert_eq!(cluster.connect("cluster").server_version().1, 4);
 }
 
 #[test]

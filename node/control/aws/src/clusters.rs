@@ -356,10 +356,8 @@ pub(crate) fn modify_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     GroupKind::Instance.check_reference(call, INSTANCE_GROUP_FIELD)?;
     let before = attributes_mut(call, &cluster).clone();
     let attributes = cluster_settings::merge_request(&before, call.fields)?;
-    if engine::is_major_upgrade(&before, &attributes)?
-        && call.fields.flag("AllowMajorVersionUpgrade")? != Some(true)
-    {
-        return Err(ApiError::invalid_combination("A new major version requires AllowMajorVersionUpgrade."));
+    if engine::is_major_upgrade(&before, &attributes)? {
+        check_can_upgrade(call, &cluster)?;
     }
     let window = backtrack::changed_window(call, &cluster)?;
 
@@ -379,6 +377,20 @@ pub(crate) fn modify_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     }
     store_settings_and_apply_parameters(call, &cluster)?;
     cluster_response(call, &cluster.name)
+}
+
+/// Only a running instance can tell whether the prechecks pass.
+fn check_can_upgrade(call: &ApiCall<'_>, cluster: &DbCluster) -> Result<(), ApiError> {
+    if call.fields.flag("AllowMajorVersionUpgrade")? != Some(true) {
+        return Err(ApiError::invalid_combination("A new major version requires AllowMajorVersionUpgrade."));
+    }
+    let is_resuming = call.platform.resume_if_paused(&cluster.name).map_err(ApiError::not_applied)?;
+    let has_instance = cluster.instances.iter().any(|instance| instance.state == ResourceState::Available);
+    if is_resuming || !has_instance || cluster.state != ResourceState::Available {
+        let text = "A major version upgrade needs a running instance for its prechecks. Try again when one is available.";
+        return Err(ApiError::invalid_cluster_state(text));
+    }
+    Ok(())
 }
 
 fn attributes_mut<'a>(call: &'a mut ApiCall<'_>, cluster: &DbCluster) -> &'a mut RequestFields {

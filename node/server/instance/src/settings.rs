@@ -235,9 +235,9 @@ impl SettingsManager {
     fn guard_upgrade(&self, state: &mut SettingsState, is_new_writer: bool) -> SqlResult<()> {
         let server = state.server.as_ref().and_then(|(server, _)| server.upgrade());
         let previous = state.refused_upgrade.take();
-        if let Some((name, _)) =
-            state.selection.settings.parameters.iter().find(|(name, value)| selects_8_4(name, value))
-        {
+        let request =
+            state.selection.settings.parameters.iter().find(|(name, value)| selects_8_4(name, value));
+        if let Some((name, _)) = request {
             let refusal = self.upgrade_guard.refusal(server.as_deref());
             let reason = refusal
                 .clone()
@@ -252,7 +252,7 @@ impl SettingsManager {
         let Some(server) = server.filter(|_| is_new_writer) else { return Ok(()) };
         let mut attempts = 0..CONFLICT_RETRIES_MAX;
         loop {
-            match self.upgrade_guard.record_version(&server) {
+            match self.upgrade_guard.record_version(&server, request.is_some()) {
                 Err(error) if error.is_conflict() && attempts.next().is_some() => {}
                 result => return result,
             }

@@ -29,7 +29,7 @@ use definitions::{
     VariableAssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flag_assignments, definition,
     display_value, validate_value,
 };
-pub use engine_version::selects_8_4;
+pub use engine_version::{REMOVED_IN_8_4, selects_8_4};
 pub use ineffective_settings::{needs_restart, switches_binary_log};
 use stored_program_scope::ProgramVariableScope;
 

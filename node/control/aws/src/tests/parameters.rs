@@ -141,10 +141,11 @@ fn major_upgrade_needs_consent_and_groups_of_the_new_family() {
     let client = TestClient::new();
     create_group(&client, "DBCluster", "g", "10");
     client.expect_success(&format!("{CREATE}&DBClusterParameterGroupName=g"));
-    client.expect_success(&instance("a"));
     let modify = "ModifyDBCluster&DBClusterIdentifier=shop&EngineVersion=";
     let (consent, group) =
         ("&AllowMajorVersionUpgrade=true", "&DBClusterParameterGroupName=default.aurora-mysql8.4");
+    assert_eq!(client.expect_error(&format!("{modify}8.4{consent}{group}")).1, "InvalidDBClusterStateFault");
+    client.expect_success(&instance("a"));
     for incomplete in [consent, group] {
         assert_eq!(client.expect_error(&format!("{modify}8.4{incomplete}")).1, "InvalidParameterCombination");
         assert_eq!(variable(&client, "borealis_engine_version"), None);

@@ -24,6 +24,8 @@ use super::sql_host::InstanceSqlHost;
 use crate::role::InstanceConfig;
 use crate::volume::VolumeHandle;
 
+const OLD_VERSION: &str = "8.0";
+const NEW_VERSION: &str = "8.4";
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct UpgradeGuard {
@@ -55,10 +57,13 @@ impl UpgradeGuard {
 
     /// Returns the reason why this instance must not move to 8.4. `server` is `None` before it has started.
     pub(crate) fn refusal(&self, server: Option<&MysqlServer>) -> SqlResult<Option<String>> {
+        let recorded = self.recorded_version()?;
         match server {
+            // Once a writer has run 8.4, the other instances must be able to follow.
+            _ if recorded.as_deref() == Some(NEW_VERSION) => Ok(None),
             Some(server) if server.engine_version().is_8_4() => Ok(None),
             Some(server) => server.backend.sessions.upgrade_refusal(),
-            None if self.recorded_version()?.is_some_and(|version| version == "8.0") => {
+            None if recorded.is_some() => {
                 let variables = GlobalVariables::new(&InstanceInfo::default())?;
                 let instance = InstanceState::new(self.host.clone(), variables, Account::default());
                 let sessions = SessionManager::new(self.store.clone(), Arc::new(instance));
@@ -74,10 +79,12 @@ impl UpgradeGuard {
         }
     }
 
-    /// Call this when the instance has become a writer.
-    pub(crate) fn record_version(&self, server: &MysqlServer) -> SqlResult<()> {
-        let version = if server.engine_version().is_8_4() { "8.4" } else { "8.0" };
-        if self.recorded_version()?.as_deref() == Some(version) {
+    /// Call this when the instance has become a writer. During an upgrade, the recorded version never goes back.
+    pub(crate) fn record_version(&self, server: &MysqlServer, is_8_4_requested: bool) -> SqlResult<()> {
+        let version = if server.engine_version().is_8_4() { NEW_VERSION } else { OLD_VERSION };
+        let recorded = self.recorded_version()?;
+        if recorded.is_some_and(|recorded| recorded == version || recorded == NEW_VERSION && is_8_4_requested)
+        {
             return Ok(());
         }
         let mut txn = self.store.begin(TxnOptions { lock_wait: LOCK_TIMEOUT, ..TxnOptions::default() });

@@ -7,7 +7,7 @@ use super::GlobalVariables;
 use super::definitions::{self, VariableDef};
 use super::ineffective_settings::{parameter_definition, parse_parameter};
 
-const REMOVED_IN_8_4: &[&str] = &[
+pub const REMOVED_IN_8_4: &[&str] = &[
     "avoid_temporal_upgrade",
     "binlog_transaction_dependency_tracking",
     "default_authentication_plugin",

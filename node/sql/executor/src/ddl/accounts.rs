@@ -94,6 +94,14 @@ impl DdlExecutor<'_> {
             AccountChange::Alter { accounts, if_exists, sets_password } => {
                 let mut missing = Vec::new();
                 for spec in accounts {
+                    // The binary log has only the account's last password.
+                    if spec.old_password.is_some()
+                        && accounts.iter().filter(|it| it.name == spec.name).count() > 1
+                    {
+                        return Err(SqlError::unsupported(
+                            "a second password for an account that the statement names twice",
+                        ));
+                    }
                     match self.lock_account(txn, &spec.name)? {
                         Some(mut account) => {
                             apply_account_spec(&mut account, spec, self.now_seconds())?;

@@ -281,7 +281,9 @@ impl Alteration<'_> {
     }
 
     fn type_change(&self, old: &ColumnDef, new: &ColumnDef) -> TypeChange {
-        type_change(old, new, is_indexed(self.old, old))
+        let is_kept = |index: &&IndexDef| self.new.indexes.iter().any(|other| other.id == index.id);
+        let mut indexed = self.old.indexes.iter().filter(is_kept).flat_map(|index| &index.columns);
+        type_change(old, new, indexed.any(|at| self.old.columns[*at].id == old.id))
     }
 }
 

@@ -6,7 +6,7 @@
 use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::variables::GlobalVariables;
+use node_sql_catalog::variables::{GlobalVariables, REMOVED_IN_8_4};
 use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
 use node_sql_parser::credentials::NATIVE_PLUGIN;
 use node_sql_parser::parse_program;
@@ -83,6 +83,14 @@ pub(crate) fn upgrade_refusal(catalog: &dyn Catalog, ctx: &SessionContext) -> Sq
     }))
 }
 
+fn find_removed_variable(body: &str) -> Option<&'static str> {
+    body.split("@@").skip(1).find_map(|rest| {
+        let reference = rest.split(|ch: char| !ch.is_alphanumeric() && !"_.".contains(ch)).next()?;
+        let name = reference.rsplit('.').next()?;
+        REMOVED_IN_8_4.iter().copied().find(|removed| removed.eq_ignore_ascii_case(name))
+    })
+}
+
 fn name_of(table: &TableDef) -> String {
     format!("{}.{}", table.database, table.name)
 }
@@ -123,7 +131,12 @@ impl Prechecks<'_> {
         }
         for trigger in &table.triggers {
             let object = format!("{}.{}", table.database, trigger.name);
-            self.check_syntax("trigger", object, compile_trigger(table, trigger, EngineVersion::V8_4));
+            self.check_program(
+                "trigger",
+                object,
+                &trigger.body,
+                compile_trigger(table, trigger, EngineVersion::V8_4),
+            );
         }
         Ok(())
     }
@@ -135,18 +148,27 @@ impl Prechecks<'_> {
             }
             let kind = if routine.returns.is_some() { "function" } else { "procedure" };
             let object = format!("{}.{}", routine.database, routine.name);
-            self.check_syntax(kind, object, compile_routine(routine, EngineVersion::V8_4));
+            self.check_program(
+                kind,
+                object,
+                &routine.body,
+                compile_routine(routine.clone(), EngineVersion::V8_4),
+            );
         }
         for event in self.catalog.events()?.iter() {
             let mode = SqlMode::from_stored(&event.sql_mode).with_version(EngineVersion::V8_4);
             let (database, charsets) = (Some(event.database.as_str()), Some(&event.creation_context));
             let parsed = parse_program(&event.body, mode, database, &[], ProgramKind::Procedure, charsets);
-            self.check_syntax("event", format!("{}.{}", event.database, event.name), parsed);
+            self.check_program("event", format!("{}.{}", event.database, event.name), &event.body, parsed);
         }
         Ok(())
     }
 
-    fn check_syntax<T>(&mut self, kind: &str, object: String, parsed: SqlResult<T>) {
+    fn check_program<T>(&mut self, kind: &str, object: String, body: &str, parsed: SqlResult<T>) {
+        if let Some(name) = find_removed_variable(body) {
+            let advice = format!("The {kind} uses @@{name}, which version 8.4 does not have.");
+            self.add(Level::Warning, "borealisRemovedVariable", object.clone(), advice);
+        }
         if let Err(error) = parsed {
             let place = error
                 .message
@@ -189,7 +211,7 @@ impl Prechecks<'_> {
         }
         for name in variables.set_but_removed_in_8_4()? {
             let advice = "Version 8.4 does not have this parameter. Remove it.";
-            self.add(Level::Warning, "borealisRemovedParameter", name.to_owned(), advice);
+            self.add(Level::Warning, "borealisRemovedVariable", name.to_owned(), advice);
         }
         if !variables.version.is_8_4() && variables.get("require_secure_transport")? == Value::Int(0) {
             let advice = "Clients without TLS will be refused, unless you set this parameter to OFF.";
