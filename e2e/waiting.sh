@@ -189,3 +189,31 @@ options() {
   "$helm3" uninstall shop -n "$namespace" --ignore-not-found >/dev/null
   k delete configmap scripts >/dev/null
 }
+
+# --- prechecks --------------------------------------------------------------------------------------------
+upgrade_is_refused() {
+  ! deploy helm3 old "${old[@]}" --set-string engineVersion=8.4 --timeout 8s \
+    && setup_reports old Ready '^ParametersRefused: .*app\.v' && answers old 'SELECT LEFT(VERSION(), 3)' 8.0 cluster 0 1
+}
+plugin_lists_the_error() {
+  local report
+  ! report=$(aurora upgrade-check old) && grep '^Error: app.v' <<<"$report"
+}
+upgrade_continues_after_the_fix() {
+  answers old 'DROP VIEW app.v' '' cluster && k wait --for=condition=Ready --timeout=180s auroracluster/old >/dev/null \
+    && answers old 'SELECT LEFT(VERSION(), 3), HEX(b) FROM app.kept' '8.4 9C' cluster 0 1
+}
+prechecks() {
+  local helm3 helm4 old=(--set-json "$(scripts_of dump)" --set deleteVolumes=true)
+  find_helms || return
+  # A file that is not UTF-8 goes into the ConfigMap's binaryData.
+  printf '%b' "CREATE TABLE kept (b BLOB); INSERT INTO kept VALUES (_binary '\x9c');" \
+    'CREATE TABLE t (n INT); CREATE VIEW v AS SELECT n FROM t; DROP TABLE t;' >"$work/dump"
+  k create configmap scripts --from-file "$work/dump" >/dev/null
+  expect "old: a dump with a binary string is loaded" deploy helm3 old "${old[@]}"
+  expect "old: kubectl aurora upgrade-check finds an invalid view" plugin_lists_the_error
+  expect "old: the upgrade to 8.4 is refused" upgrade_is_refused
+  expect "old: the upgrade continues once the view is dropped" upgrade_continues_after_the_fix
+  "$helm3" uninstall old -n "$namespace" >/dev/null
+  k delete configmap scripts >/dev/null
+}
