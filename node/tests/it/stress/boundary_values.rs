@@ -114,11 +114,11 @@ fn create_tables(client: &mut Conn) {
         client,
         &format!("CREATE TABLE kinds (id INT PRIMARY KEY, {}) ROW_FORMAT = DYNAMIC", columns.join(", ")),
     );
-    // InnoDB's limits: 1,017 columns, 64 indexes of up to 16 columns.
+    // InnoDB's limits: 1,017 columns, 64 indexes with the primary key, and 16 columns in each.
     let columns: Vec<String> = (1..1017).map(|position| format!("c{position} INT")).collect();
     let part =
         |key: usize| (0..16).map(|at| format!("c{}", key * 15 + at + 1)).collect::<Vec<_>>().join(", ");
-    let keys: Vec<String> = (0..64).map(|key| format!("KEY k{key} ({})", part(key))).collect();
+    let keys: Vec<String> = (0..63).map(|key| format!("KEY k{key} ({})", part(key))).collect();
     run(
         client,
         &format!("CREATE TABLE wide (id INT PRIMARY KEY, {}, {})", columns.join(", "), keys.join(", ")),
