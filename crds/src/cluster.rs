@@ -18,6 +18,7 @@ use crate::pod_settings::{
     ContainerSecurityContext, EnvVar, PodSecurityContext, Sidecar, Volume, VolumeMount,
 };
 use crate::realism::RealismSpec;
+use crate::replication::ReplicationSpec;
 use crate::scheduling::{Affinity, LocalReference, TopologySpreadConstraint};
 use crate::setup::{DatabaseSpec, UserSpec};
 use crate::tls::TlsSpec;
@@ -118,6 +119,10 @@ pub struct AuroraClusterSpec {
     /// creation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
+    /// A MySQL server or another cluster whose binary log this cluster applies. SingleMaster mode only. The
+    /// Replicating condition reports the state. Removing this field stops replication and forgets its position.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication: Option<ReplicationSpec>,
     /// Backup configuration: continuous backup to object storage, scheduled snapshots and VolumeSnapshots. At
     /// least one of these three fields must be set. By default no backups are taken.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -186,6 +191,7 @@ impl Default for AuroraClusterSpec {
             delete_volumes: false,
             backtrack_window: None,
             bootstrap: None,
+            replication: None,
             backup: None,
             instances: 3,
             promotion_tiers: BTreeMap::new(),

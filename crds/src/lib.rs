@@ -24,6 +24,7 @@ pub mod pod_settings;
 pub mod quantity;
 pub mod realism;
 mod released_names;
+pub mod replication;
 #[cfg(feature = "k8s")]
 pub mod resource;
 pub mod rules;

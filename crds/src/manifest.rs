@@ -94,6 +94,7 @@ pub const SPEC: FieldShape = FieldShape::Object(&[
     ("deleteVolumes", FieldShape::Any),
     ("backtrackWindow", FieldShape::Any),
     ("bootstrap", crate::bootstrap::SHAPE),
+    ("replication", crate::replication::SHAPE),
     ("backup", crate::backup::SHAPE),
     ("instances", FieldShape::Any),
     ("promotionTiers", FieldShape::Any),

@@ -44,6 +44,10 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "bootstrap", "store", "s3", "secretName"], "maxLength", 253),
     (&["spec", "bootstrap", "store", "s3", "serviceAccountName"], "maxLength", 253),
     (&["spec", "bootstrap", "volumeSnapshot"], "maxLength", 253),
+    (&["spec", "replication", "host"], "maxLength", 253),
+    (&["spec", "replication", "secretName"], "maxLength", 253),
+    (&["spec", "replication", "logFile"], "maxLength", 255),
+    (&["spec", "replication", "appliedGtids"], "maxLength", crate::replication::GTIDS_LENGTH_MAX as u64),
     (&["spec", "backup", "retention"], "maxLength", 4),
     (&["spec", "backup", "snapshots", "schedule"], "maxLength", 64),
     (&["spec", "backup", "volumeSnapshots", "className"], "maxLength", 253),
@@ -145,6 +149,18 @@ pub(crate) const BOOTSTRAP_TIME_OR_SNAPSHOT: &str = "bootstrap.store may set tim
 pub(crate) const BOOTSTRAP_VOLUME: &str = "bootstrap.store.volume must be 16 hexadecimal digits";
 pub(crate) const BOOTSTRAP_IMMUTABLE: &str =
     "bootstrap cannot change after creation: create a new cluster to restore from another source or time";
+pub(crate) const REPLICATION_MODE: &str = "replication requires mode SingleMaster";
+pub(crate) const REPLICATION_START: &str =
+    "replication must set either logFile and logPosition, or autoPosition with optional appliedGtids";
+pub(crate) const REPLICATION_HOST: &str = "replication.host must be a host name or an IP address";
+pub(crate) const REPLICATION_PORT: &str = "replication.port must be between 1 and 65535";
+pub(crate) const REPLICATION_SECRET: &str =
+    "replication.secretName must be the name of a Secret in the same namespace";
+pub(crate) const REPLICATION_FILE: &str =
+    "replication.logFile must be the name of a binary log file, such as binlog.000042";
+pub(crate) const REPLICATION_POSITION: &str = "replication.logPosition must be at least 4";
+pub(crate) const REPLICATION_GTIDS: &str =
+    "replication.appliedGtids must be a GTID set, such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-57";
 pub(crate) const SNAPSHOT_NAME: &str = "a snapshot name must consist of 1 to 63 letters, digits, '-', '.' or '_', and start with a letter or digit";
 pub(crate) const BACKUP: &str = "backup must set at least one of store, snapshots and volumeSnapshots";
 pub(crate) const VOLUME_SNAPSHOT_CLASS: &str = "backup.volumeSnapshots.className must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
@@ -439,6 +455,46 @@ pub const RULES: &[Rule] = &[
         at: &[],
         expression: "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.snapshot) || !has(oldSelf.spec.bootstrap) || !has(oldSelf.spec.bootstrap.snapshot) || (has(oldSelf.status) && has(oldSelf.status.bootstrapTime) ? !has(self.spec.bootstrap.snapshot.time) || self.spec.bootstrap.snapshot.time == oldSelf.status.bootstrapTime : !has(oldSelf.spec.bootstrap.snapshot.time) || (has(self.spec.bootstrap.snapshot.time) && self.spec.bootstrap.snapshot.time == oldSelf.spec.bootstrap.snapshot.time))",
         message: BOOTSTRAP_IMMUTABLE,
+    },
+    Rule {
+        at: &["spec"],
+        expression: "self.mode == 'SingleMaster' || !has(self.replication)",
+        message: REPLICATION_MODE,
+    },
+    Rule {
+        at: &["spec", "replication"],
+        expression: "has(self.autoPosition) && self.autoPosition ? !has(self.logFile) && !has(self.logPosition) : has(self.logFile) && has(self.logPosition) && !has(self.appliedGtids)",
+        message: REPLICATION_START,
+    },
+    Rule {
+        at: &["spec", "replication", "host"],
+        expression: "self.matches('^[-._:A-Za-z0-9]+$')",
+        message: REPLICATION_HOST,
+    },
+    Rule {
+        at: &["spec", "replication", "port"],
+        expression: "self >= 1 && self <= 65535",
+        message: REPLICATION_PORT,
+    },
+    Rule {
+        at: &["spec", "replication", "secretName"],
+        expression: IS_SUBDOMAIN,
+        message: REPLICATION_SECRET,
+    },
+    Rule {
+        at: &["spec", "replication", "logFile"],
+        expression: "self.matches('^[-._A-Za-z0-9]+$')",
+        message: REPLICATION_FILE,
+    },
+    Rule {
+        at: &["spec", "replication", "logPosition"],
+        expression: "self >= 4",
+        message: REPLICATION_POSITION,
+    },
+    Rule {
+        at: &["spec", "replication", "appliedGtids"],
+        expression: r"self.matches('^[-_:, \nA-Za-z0-9]*$')",
+        message: REPLICATION_GTIDS,
     },
     Rule {
         at: &["spec", "backup"],

@@ -13,7 +13,7 @@ use crate::cluster::{
     API_VERSION, AuroraClusterSpec, ClusterMode, CredentialsSpec, ENGINE_VERSION_PARAMETER, KIND,
     MaintenanceSpec, PodTemplate, ServiceSpec, StorageSpec,
 };
-use crate::endpoints::{self, CustomEndpoint};
+use crate::endpoints::{CustomEndpoint, validate_endpoints};
 use crate::maintenance::MaintenanceWindow;
 use crate::manifest::AuroraClusterManifest;
 use crate::names::ClusterName;
@@ -21,6 +21,7 @@ use crate::node_ports;
 use crate::pod_settings;
 use crate::quantity::parse_quantity;
 use crate::realism::{RealismSpec, SINGLE_MASTER_PARAMETERS};
+use crate::replication::ValidatedReplication;
 use crate::rules;
 use crate::setup::SetupSpec;
 use crate::snapshots::Schedule;
@@ -82,6 +83,8 @@ pub struct ValidatedCluster {
     pub begins_from: Option<SourceCluster>,
     /// The backup or VolumeSnapshot, if this cluster is bootstrapped from one.
     pub recovers: Option<RecoverySource>,
+    /// The source of inbound replication, if the spec has one.
+    pub replication: Option<ValidatedReplication>,
     /// The backup to object storage, if configured.
     pub backup: Option<ObjectStoreBackup>,
     /// The schedule for automatic snapshots, if configured.
@@ -177,13 +180,14 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         mode,
         engine_version,
         image,
-        maintenance: MaintenanceSpec { window, auto_upgrade },
+        maintenance,
         hibernated,
         auto_pause,
         deletion_protection,
         delete_volumes,
         backtrack_window,
         bootstrap,
+        replication,
         backup,
         instances,
         promotion_tiers,
@@ -221,22 +225,19 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     let parsed_window = backtrack_window.as_deref().map(parse_backtrack_window);
     require(parsed_window != Some(None), "spec.backtrackWindow", rules::BACKTRACK_WINDOW);
     bootstrap.iter().for_each(|bootstrap| bootstrap.validate(&mut require));
+    let replication = replication.as_ref().and_then(|source| source.validate(*mode, &mut require));
     let setup = SetupSpec::validated(name, spec, &mut require);
     let volume_snapshots = backup.as_ref().and_then(|backup| backup.volume_snapshots.clone());
     let (backup, snapshots) = backup.as_ref().map(|backup| backup.validate(&mut require)).unwrap_or_default();
-    let parsed = window.as_deref().and_then(MaintenanceWindow::parse);
-    require(window.is_some() == parsed.is_some(), "spec.maintenance.window", rules::WINDOW);
-    require(!auto_upgrade || window.is_some(), "spec.maintenance", rules::AUTO_UPGRADE);
+    let auto_upgrade = validate_maintenance(maintenance, &mut require);
     let auto_pause = auto_pause.as_ref().and_then(|auto_pause| auto_pause.validate(&mut require));
     realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
     pod_settings::validation::validate(spec, &mut require);
     node_ports::validate(service, valid_name, *mode, &mut require);
     validate_mode(spec, &mut require);
     let tiers = validate_tiers(promotion_tiers, valid_name, &mut require);
-    let instance_ordinal = |instance: &str| parse_ordinal(name, instance);
-    let endpoints = valid_name
-        .map(|name| endpoints::validate_endpoints(endpoints, name, *mode, instance_ordinal, &mut require))
-        .unwrap_or_default();
+    let ordinal = |instance: &str| parse_ordinal(name, instance);
+    let endpoints = valid_name.map(|name| validate_endpoints(endpoints, name, *mode, ordinal, &mut require));
     let secret_name = secret_name.clone().unwrap_or_else(|| format!("{name}-admin"));
 
     let backup_bucket = backup.as_ref().map(|backup| &backup.s3);
@@ -246,7 +247,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         name,
         mode: *mode,
         image: image.clone(),
-        auto_upgrade: parsed.filter(|_| *auto_upgrade),
+        auto_upgrade,
         hibernated: *hibernated,
         auto_pause,
         deletion_protection: *deletion_protection,
@@ -254,6 +255,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         backtrack_window: parsed_window.flatten(),
         begins_from: bootstrap.as_ref().and_then(BootstrapSpec::origin),
         recovers,
+        replication,
         backup,
         snapshots,
         volume_snapshots,
@@ -268,11 +270,22 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         parameters: effective_parameters(spec),
         between_nodes: *between_nodes,
         service: service.clone(),
-        endpoints,
+        endpoints: endpoints.unwrap_or_default(),
         instance_template: instance_template.clone(),
         storage_template: storage_template.clone(),
         tiers,
     })
+}
+
+/// Returns the window for automatic upgrades, if they are enabled.
+fn validate_maintenance(
+    MaintenanceSpec { window, auto_upgrade }: &MaintenanceSpec,
+    require: &mut impl FnMut(bool, &str, &str),
+) -> Option<MaintenanceWindow> {
+    let parsed = window.as_deref().and_then(MaintenanceWindow::parse);
+    require(window.is_some() == parsed.is_some(), "spec.maintenance.window", rules::WINDOW);
+    require(!auto_upgrade || window.is_some(), "spec.maintenance", rules::AUTO_UPGRADE);
+    parsed.filter(|_| *auto_upgrade)
 }
 
 fn validate_storage(storage: &StorageSpec, require: &mut impl FnMut(bool, &str, &str)) {

@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "6f12d40a9d3f4b0d" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "6f7b628d8d90f9ed" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "6f12d40a9d3f4b0d"
+    borealis.dev/fingerprint: "6f7b628d8d90f9ed"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -1981,6 +1981,83 @@ spec:
                     - message: realism.staleEndpointSeconds must be between 0 and 600
                       rule: self >= 0 && self <= 600
                 type: object
+              replication:
+                description: |-
+                  A MySQL server or another cluster whose binary log this cluster applies. SingleMaster mode only. The
+                  Replicating condition reports the state. Removing this field stops replication and forgets its position.
+                nullable: true
+                properties:
+                  appliedGtids:
+                    description: |-
+                      GTID set of the transactions that the cluster already has, such as gtid_purged of a dump. Requires
+                      autoPosition.
+                    maxLength: 16384
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: replication.appliedGtids must be a GTID set, such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-57
+                      rule: self.matches('^[-_:, \nA-Za-z0-9]*$')
+                  autoPosition:
+                    description: If true, replication starts with the first transaction whose GTID has not been applied. Defaults to false.
+                    type: boolean
+                  host:
+                    description: Host name or IP address of the source.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: replication.host must be a host name or an IP address
+                      rule: self.matches('^[-._:A-Za-z0-9]+$')
+                  logFile:
+                    description: File of the source's binary log in which replication starts, such as binlog.000042. Requires logPosition.
+                    maxLength: 255
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: replication.logFile must be the name of a binary log file, such as binlog.000042
+                      rule: self.matches('^[-._A-Za-z0-9]+$')
+                  logPosition:
+                    description: Offset in logFile of the first transaction to apply.
+                    format: int64
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: replication.logPosition must be at least 4
+                      rule: self >= 4
+                  port:
+                    default: 3306
+                    description: TCP port of the source. Defaults to 3306.
+                    format: int32
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: replication.port must be between 1 and 65535
+                      rule: self >= 1 && self <= 65535
+                  secretName:
+                    description: |-
+                      Name of the Secret with the keys username and password of an account that has the privilege REPLICATION
+                      SLAVE, and optionally ca.crt with the CA certificates that verify the source.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: replication.secretName must be the name of a Secret in the same namespace
+                      rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  tls:
+                    default: VerifyIdentity
+                    description: |-
+                      Protection of the connection: VerifyIdentity (the default) encrypts it and verifies the source's certificate
+                      and host name, VerifyCA omits the host name, Required only encrypts it, and Disabled does neither.
+                    enum:
+                    - Disabled
+                    - Required
+                    - VerifyCA
+                    - VerifyIdentity
+                    type: string
+                required:
+                - host
+                - secretName
+                type: object
+                x-kubernetes-validations:
+                - message: replication must set either logFile and logPosition, or autoPosition with optional appliedGtids
+                  rule: 'has(self.autoPosition) && self.autoPosition ? !has(self.logFile) && !has(self.logPosition) : has(self.logFile) && has(self.logPosition) && !has(self.appliedGtids)'
               service:
                 default:
                   annotations: {}
@@ -3361,6 +3438,8 @@ spec:
               rule: self.mode == 'SingleMaster' || !has(self.parameters) || !self.parameters.exists(name, name in ['borealis_stale_endpoint_seconds', 'borealis_replica_lag_milliseconds', 'borealis_min_failover_seconds', 'borealis_max_failover_seconds'])
             - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
               rule: (has(self.bootstrap) && (has(self.bootstrap.pointInTime) || has(self.bootstrap.snapshot) || has(self.bootstrap.store) || has(self.bootstrap.volumeSnapshot) || has(self.bootstrap.__import__))) == (has(oldSelf.bootstrap) && (has(oldSelf.bootstrap.pointInTime) || has(oldSelf.bootstrap.snapshot) || has(oldSelf.bootstrap.store) || has(oldSelf.bootstrap.volumeSnapshot) || has(oldSelf.bootstrap.__import__)))
+            - message: replication requires mode SingleMaster
+              rule: self.mode == 'SingleMaster' || !has(self.replication)
           status:
             default:
               observedGeneration: 0
