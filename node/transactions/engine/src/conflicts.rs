@@ -2,8 +2,12 @@
 //! writer won.
 //!
 //! If the storage nodes reject a commit before the winner has arrived, the winner is looked up on demand.
+//!
+//! Only the transactions of clients and scheduled events are logged and counted. The server retries its own, such as
+//! those with which several writers store the cluster's settings when they start, and no application sees them fail.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use node_core::cache::{CacheLookup, ReadView};
 use node_core::ids::{Height, Key, WriterSlot};
@@ -48,7 +52,11 @@ struct ConflictEntry {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ConflictLog(Mutex<VecDeque<ConflictEntry>>);
+pub(super) struct ConflictLog {
+    entries: Mutex<VecDeque<ConflictEntry>>,
+    /// Also counts the conflicts that have no entry, because their cause is unknown or is a hidden row.
+    total: AtomicU64,
+}
 
 /// Returns the written keys and the version numbers that they replace, to be logged if the transaction loses
 /// a conflict.
@@ -66,13 +74,26 @@ fn is_internal_key(key: &[u8]) -> bool {
 }
 
 impl EngineTxn {
+    /// The server's own sessions and tasks have no connection ID.
+    fn is_internal(&self) -> bool {
+        self.options.connection == 0
+    }
+
+    /// Counts a transaction that is about to be aborted, if the reason is a conflict.
+    pub(super) fn count_conflict(&self, reason: &StoreError) {
+        if matches!(reason, StoreError::Conflict { .. }) && self.abort_reason.is_none() && !self.is_internal()
+        {
+            self.engine.conflicts.total.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
     /// Rolls the transaction back, and logs the cause.
     pub(super) fn lose_conflict(&mut self, cause: ConflictCause) -> StoreError {
         let detail = format!("another instance has committed first ({:?})", cause.kind);
         // Sessions retry their own changes of the catalog.
         let is_shown = !is_internal_key(&cause.key)
             && (cause.kind != ConflictKind::Definition || self.write_set.get(&cause.key).is_none());
-        let number = is_shown.then(|| self.log_conflict(cause, Vec::new()));
+        let number = if is_shown { self.log_conflict(cause, Vec::new()) } else { None };
         self.request_turn();
         self.abort(StoreError::Conflict { detail, number })
     }
@@ -81,13 +102,16 @@ impl EngineTxn {
     pub(super) fn lose_vote(&mut self, detail: String, mut bases: BaseVersionNumbers) -> StoreError {
         bases.retain(|(key, _)| !is_catalog_key(key) && !is_internal_key(key));
         let cause = bases.first().map(|(key, _)| ConflictCause::new(ConflictKind::Row, key, None));
-        let number = cause.map(|cause| self.log_conflict(cause, bases));
+        let number = cause.and_then(|cause| self.log_conflict(cause, bases));
         self.request_turn();
         self.abort(StoreError::Conflict { detail, number })
     }
 
-    fn log_conflict(&self, cause: ConflictCause, candidates: BaseVersionNumbers) -> u64 {
-        let mut entries = self.engine.conflicts.0.lock();
+    fn log_conflict(&self, cause: ConflictCause, candidates: BaseVersionNumbers) -> Option<u64> {
+        if self.is_internal() {
+            return None;
+        }
+        let mut entries = self.engine.conflicts.entries.lock();
         let number = entries.back().map_or(0, |last| last.conflict.number) + 1;
         if entries.len() == CONFLICTS_MAX {
             entries.pop_front();
@@ -102,14 +126,19 @@ impl EngineTxn {
             winner: cause.winner.map(|writer_slot| writer_slot.0),
         };
         entries.push_back(ConflictEntry { conflict, candidates });
-        number
+        Some(number)
     }
 }
 
 impl Engine {
+    /// Returns how many transactions of clients and scheduled events a conflict has rolled back.
+    pub fn conflict_count(&self) -> u64 {
+        self.conflicts.total.load(Ordering::Relaxed)
+    }
+
     /// Returns the recent conflicts with a number above `after`.
     pub fn conflicts(&self, after: u64) -> Vec<WriteConflict> {
-        let mut entries = self.conflicts.0.lock();
+        let mut entries = self.conflicts.entries.lock();
         let cache = self.cache.read();
         let overwritten = |(key, height): &(Key, Height)| match cache.get(key, ReadView::Newest) {
             CacheLookup::Hit(Some(now)) if now.ver.height > *height => {

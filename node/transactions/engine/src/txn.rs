@@ -84,7 +84,7 @@ pub struct EngineTxn {
     /// The conflict that has doomed the transaction, until the conflict is reported to the session.
     pub(super) doomed: Option<ConflictCause>,
     /// The error that aborted the transaction, after which it is fully rolled back.
-    abort_reason: Option<StoreError>,
+    pub(super) abort_reason: Option<StoreError>,
 }
 
 /// A scanned row: either this transaction's uncommitted value or a committed version.
@@ -160,6 +160,7 @@ impl EngineTxn {
 
     /// Rolls the transaction back and makes all further operations fail with `reason`.
     pub(super) fn abort(&mut self, reason: StoreError) -> StoreError {
+        self.count_conflict(&reason);
         self.release_resources();
         self.abort_reason = Some(reason.clone());
         reason

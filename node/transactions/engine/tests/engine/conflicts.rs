@@ -8,7 +8,7 @@ use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_store_api::row_store::{
-    Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, StoreError, StoreTxn,
+    ConflictKind, Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, StoreError, StoreTxn,
 };
 
 use crate::fake_volume::{FakeVolume, TestInstance, key, value};
@@ -24,6 +24,41 @@ pub(crate) fn pair() -> (TestInstance, TestInstance) {
 
 pub(crate) fn is_conflict<T>(result: Result<T, StoreError>) -> bool {
     matches!(result, Err(StoreError::Conflict { .. }))
+}
+
+#[test]
+fn only_the_conflicts_of_clients_are_listed_and_counted() {
+    let (a, b) = pair();
+    let definition = Key::from_static(&[0, 0, 0, 0, 0, 1, 7]);
+    // Conflicts in index 0 are never listed.
+    let key = |row: u8| Key::from(vec![0, 0, 0, 1, 0, 1, row]);
+    for key in [&definition, &key(1), &key(2)] {
+        a.put(key, "old");
+    }
+    let lose_three_conflicts = |connection| {
+        b.link.deliver();
+        let [mut reader, mut doomed, mut rejected] =
+            [(); 3].map(|()| b.begin_with(|options| options.connection = connection));
+        reader.get(&definition, ReadMode::Share).expect("it is free");
+        for (txn, row) in [(&mut reader, 3), (&mut doomed, 1), (&mut rejected, 2)] {
+            txn.put(key(row), Bytes::from_static(b"mine")).expect("it is free");
+        }
+        a.put(&definition, "new");
+        a.put(&key(1), "new");
+        b.link.deliver();
+        // This commit does not arrive before the vote.
+        a.put(&key(2), "new");
+        assert!([reader, doomed, rejected].into_iter().all(|txn| is_conflict(txn.commit())));
+    };
+    lose_three_conflicts(0);
+    assert_eq!((b.engine.conflicts(0).len(), b.engine.conflict_count()), (0, 0));
+    lose_three_conflicts(7);
+    let listed: Vec<_> = b.engine.conflicts(0).iter().map(|it| (it.number, it.connection, it.kind)).collect();
+    assert_eq!(
+        listed,
+        [(1, 7, ConflictKind::Definition), (2, 7, ConflictKind::Row), (3, 7, ConflictKind::Row)]
+    );
+    assert_eq!(b.engine.conflict_count(), 3);
 }
 
 #[test]
