@@ -247,6 +247,9 @@ impl SimInstance {
             let state = self.start_cluster_locks();
             self.start_counter_clients(&state, cluster_row_locks);
         }
+        if context.oracle.workload.awaits_log {
+            self.start_restore_cleanup();
+        }
         if schema_changes {
             self.start_schema_clients(context.oracle.workload.pause);
         }

@@ -261,8 +261,7 @@ impl Simulation {
         workload.idle_transactions = setup.faults.long_outage > 0;
         if let Some(checkpoint) = &base_backup {
             (workload.lists, workload.padding_rows) = checkpoint.shape;
-            // The log is complete from its start only on a volume that has never had a table.
-            workload.binary_log &= !checkpoint.rows.contains_key(&next_table_id_key());
+            workload.awaits_log = workload.binary_log && checkpoint.rows.contains_key(&next_table_id_key());
         }
         let mut context = SimContext {
             now: 1_000 * MS,

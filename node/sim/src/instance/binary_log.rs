@@ -52,9 +52,17 @@ impl ReceivedEvents {
     }
 }
 
+pub(super) fn awaits_log() -> bool {
+    with_host(|_, context| context.oracle.workload.awaits_log)
+}
+
 fn sequence_and_read(log: &BinaryLog, reader: &mut Option<LogReader>) -> SqlResult<()> {
     if log.store.is_writable() {
         log.switch(true, true)?;
+        if awaits_log() {
+            log.complete_switch(true)?;
+            with_host(|_, context| context.oracle.workload.awaits_log = false);
+        }
     }
     log.flush()?;
     let start = DumpStart::Position(String::new(), FIRST_POSITION);

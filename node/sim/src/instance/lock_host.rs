@@ -42,7 +42,8 @@ impl ClusterHost for SimHost {
     }
     fn writer_health(&self, server_id: &str, writer_term: u64) -> InstanceHealth {
         if self.0 == ClusterMode::SingleMaster || server_id == self.server_id() {
-            return if writer_term == self.writer_term() {
+            // An incarnation number in a restored row can equal this writer's epoch.
+            return if writer_term == self.writer_term() && server_id == self.server_id() {
                 InstanceHealth::Alive
             } else {
                 InstanceHealth::Gone

@@ -11,10 +11,12 @@ use node_schema_change::{
 };
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
-use node_store_api::row_store::{LockWait, ReadFreshness, RowStore, StoreTxn, TxnOptions};
+use node_store_api::row_store::{LockWait, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{pending_ddl_range, scan_all};
 use node_tables::definition::TableState;
 use node_tables::encoding::{decode_row, encode_row};
 
+use super::binary_log::awaits_log;
 use super::schema_changes::{ER_DUP_ENTRY, SchemaStatement, random_below};
 use super::schema_tables::{
     LOSS, ROWS, TABLES, check_table_in_snapshot, insert_row, primary_key, reference_key, stored_form,
@@ -74,9 +76,26 @@ impl SimInstance {
     pub(crate) fn start_schema_cleanup(&mut self) {
         self.start_schema_thread(0, |client| {
             let session = client.session();
-            while client.store.is_writable()
-                && session.roll_back_all_orphans().and_then(|_| session.collect_garbage()).is_err()
-            {
+            // An instance needs some seconds without a stall to conclude that the owner of a restored row is gone.
+            let clean_up = || -> SqlResult<bool> {
+                session.roll_back_all_orphans()?;
+                let pending =
+                    session.transaction(|txn| scan_all(txn, &pending_ddl_range(), ReadMode::Latest))?;
+                session.collect_garbage().map(|()| pending.is_empty())
+            };
+            while client.store.is_writable() && !clean_up().is_ok_and(|is_done| is_done) {
+                sleep(POLL_INTERVAL);
+            }
+        });
+    }
+
+    /// Starts a thread that rolls back the unfinished changes of a restored volume, which keep its log from opening.
+    pub(super) fn start_restore_cleanup(&mut self) {
+        self.start_schema_thread(0, |client| {
+            while awaits_log() && !have_clients_stopped() {
+                if client.store.is_writable() {
+                    _ = client.session().roll_back_all_orphans();
+                }
                 sleep(POLL_INTERVAL);
             }
         });
@@ -166,7 +185,7 @@ impl SchemaClient {
         let session = self.session();
         // The binary log is complete from the start only if it is turned on before the first table exists.
         let needs_log = with_host(|_, context| context.oracle.workload.binary_log);
-        if !self.store.is_writable() || needs_log && !session.transaction(is_logging)? {
+        if !self.store.is_writable() || awaits_log() || needs_log && !session.transaction(is_logging)? {
             return Ok(());
         }
         let _queued = match self.context.instance.cluster_locks.get() {

@@ -111,7 +111,7 @@ impl SimInstance {
         given: Option<TxnScript>,
         context: &mut SimContext,
     ) -> Option<TxnScript> {
-        if self.have_clients_stopped(context) {
+        if self.have_clients_stopped(context) || context.oracle.workload.awaits_log {
             return None;
         }
         let (workload, random) = (&context.oracle.workload, &mut context.random);

@@ -83,6 +83,9 @@ pub(crate) struct Workload {
     /// Whether some transactions change the table of [`super::unique_rows`].
     pub(crate) unique_rows: bool,
     pub(crate) binary_log: bool,
+    /// Whether clients still wait for the binary log. On a volume that has had a table, the log lacks the writes before
+    /// `complete_switch`, so a replica that starts from the restored rows would miss them.
+    pub(crate) awaits_log: bool,
     /// Whether some transactions keep a snapshot open for seconds.
     pub(crate) idle_transactions: bool,
     pub(crate) cluster_row_locks: bool,
@@ -129,6 +132,7 @@ impl Workload {
             counters: false,
             unique_rows: false,
             binary_log: false,
+            awaits_log: false,
             idle_transactions: false,
             cluster_row_locks: false,
         }

@@ -37,13 +37,22 @@ fn volume_bootstrapped_from_checkpoint_has_acknowledged_writes() {
 
 #[test]
 fn binary_log_is_replayed_on_the_rows_of_a_checkpoint() {
+    assert_log_is_replayed(false);
+}
+
+#[test]
+fn binary_log_is_opened_and_replayed_on_a_checkpoint_that_has_tables() {
+    assert_log_is_replayed(true);
+}
+
+fn assert_log_is_replayed(schema_changes: bool) {
     let replay = |seed: u64, injected_bug| {
         let setup = SimConfig {
             binary_log: true,
             duration_ms: 1_000,
             ..SimConfig::fault_free(3, 3, ClusterMode::MultiMaster)
         };
-        let source = Simulation::new(seed, SimConfig { checkpoints: true, ..setup });
+        let source = Simulation::new(seed, SimConfig { checkpoints: true, schema_changes, ..setup });
         let Some(checkpoint) = source.run_with_checkpoint().1 else { return Ok(()) };
         let clone =
             || _ = Simulation::from_checkpoint(seed, SimConfig { injected_bug, ..setup }, checkpoint).run();
