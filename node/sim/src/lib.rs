@@ -33,7 +33,6 @@ pub use faults::{FaultRates, SimBug};
 pub use lock_service::{LockFaults, LockSimReport, LockSimulation};
 pub use net::ProcessId;
 pub use oracle::SimReport;
+pub use random::Random;
 pub use traffic::TrafficCounts;
 pub use world::{SimConfig, Simulation, UpdateClient};
-
-use random::Random;

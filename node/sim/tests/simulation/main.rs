@@ -1,6 +1,7 @@
 //! The tests of the simulation and the model. They share one executable, which is quicker to build than several.
 
 mod archive;
+mod blue_green;
 mod checkpoints;
 mod commit_cost;
 mod disjoint_keys;
