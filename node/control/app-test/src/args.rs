@@ -28,7 +28,7 @@ pub struct TestOptions {
     /// Data that may differ between runs, as TABLE or TABLE.COLUMN.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub(crate) ignore: Vec<String>,
-    /// Scenarios to run. Default: all except restart.
+    /// Scenarios to run. Default: all except restart and blue-green.
     #[arg(long, value_name = "NAME,...", value_enum, value_delimiter = ',')]
     pub(crate) scenarios: Vec<Fault>,
     /// Run only the scenarios with these IDs from an earlier report.
@@ -79,6 +79,12 @@ impl TestOptions {
     }
 
     pub(crate) fn selects(&self, fault: Fault) -> bool {
-        self.scenarios.contains(&fault) || self.scenarios.is_empty() && fault != Fault::Restart
+        let is_default = !matches!(fault, Fault::Restart | Fault::BlueGreen);
+        self.scenarios.contains(&fault) || self.scenarios.is_empty() && is_default
+    }
+
+    /// Returns whether a selected scenario needs the binary log. The control runs then have it too.
+    pub fn needs_binary_log(&self) -> bool {
+        self.selects(Fault::BlueGreen)
     }
 }

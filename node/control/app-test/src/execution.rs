@@ -15,7 +15,7 @@ use crate::links::{Links, with_links};
 use crate::runner::{Action, Exit, Injection, Invocation, Program, RunPlan, Runner};
 use crate::scheduler::{BLOCKED_TIME, Schedule, Scheduler};
 use crate::trace::{SessionId, Step, StepBuilder, Trace};
-use crate::{Cluster, TestError};
+use crate::{Cluster, SwitchoverStage, TestError};
 
 const TICK: Duration = Duration::from_millis(5);
 const OUTPUT_LINES: usize = 20;
@@ -400,6 +400,11 @@ impl<'a> Supervisor<'a, '_> {
                     self.resume(&step, disconnect());
                 }
             }
+            Action::SwitchOver => {
+                self.cluster.switch_over(SwitchoverStage::Decided)?;
+                self.deadline += now.elapsed();
+                self.resume(&step, disconnect());
+            }
             Action::Delay(_) => {}
             Action::Hang => self.deadline = now + self.plan.recovery_timeout,
             Action::AddReplicas => {
@@ -414,7 +419,7 @@ impl<'a> Supervisor<'a, '_> {
                 return Ok(());
             }
         }
-        if matches!(injection.action, Action::Hang | Action::TakeDown) {
+        if matches!(injection.action, Action::Hang | Action::TakeDown | Action::SwitchOver) {
             self.scheduler.iter_mut().for_each(Scheduler::end_turn);
         }
         if matches!(injection.action, Action::Hang | Action::AddReplicas | Action::Delay(_)) {

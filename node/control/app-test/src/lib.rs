@@ -39,7 +39,7 @@ use node_setup::sql::SqlError;
 
 pub use crate::args::{RunningClusterOptions, TestOptions};
 pub use crate::interruption::Interruption;
-pub use crate::platform::{Address, Cluster, Endpoints, Platform, connect};
+pub use crate::platform::{Address, Cluster, Endpoints, Platform, SwitchoverStage, connect};
 pub use crate::running_cluster::{InstanceControl, RunningCluster};
 pub use crate::scenarios::STALE_ENDPOINT_SECONDS;
 pub use crate::session::Test;

@@ -38,6 +38,20 @@ pub trait Cluster: Sync {
     /// Crashes an instance, and keeps it down until [`Self::bring_back`].
     fn take_down(&self, instance: &str) -> Result<(), TestError>;
     fn bring_back(&self, instance: &str) -> Result<(), TestError>;
+    /// Advances a blue/green switchover to its next stage. Only a temporary cluster is asked to.
+    fn switch_over(&self, _stage: SwitchoverStage) -> Result<(), TestError> {
+        Err(TestError::Untestable("this cluster does not support the blue-green scenario".into()))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SwitchoverStage {
+    /// Green follows blue.
+    Prepared,
+    /// Blue has closed its connections, and never accepts a write again.
+    Decided,
+    /// The cluster's addresses lead to green.
+    Completed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

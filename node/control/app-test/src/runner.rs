@@ -17,7 +17,7 @@ use crate::execution::{self, Execution};
 use crate::links::{READY_TIMEOUT, is_replica};
 use crate::scheduler::{Order, Preemption};
 use crate::trace::ProgramPoint;
-use crate::{Cluster, Interruption, Platform, TestError, TestOptions};
+use crate::{Cluster, Interruption, Platform, SwitchoverStage, TestError, TestOptions};
 
 const RETRIES: usize = 5;
 const READ_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -50,6 +50,8 @@ pub(crate) enum Action<'a> {
     TakeDown,
     /// The replicas are down from the start, until here.
     AddReplicas,
+    /// A blue/green switchover closes the session's connection.
+    SwitchOver,
     DiscardCommit,
     /// Only holds the session for this long.
     Delay(Duration),
@@ -166,7 +168,14 @@ impl Runner<'_> {
         if self.platform.is_temporary() {
             self.initial.get_or_init(|| before.clone());
         }
+        let switches_over = plan.injection.as_ref().is_some_and(|it| matches!(it.action, Action::SwitchOver));
+        if switches_over {
+            cluster.switch_over(SwitchoverStage::Prepared)?;
+        }
         let (started_at, execution) = (jiff::Timestamp::now(), execution::execute(self, &*cluster, plan)?);
+        if switches_over && execution.trace.fault.is_some() {
+            cluster.switch_over(SwitchoverStage::Completed)?;
+        }
         if !self.platform.is_temporary() {
             let tables =
                 execution.trace.steps.iter().filter_map(|step| step.statement()).flat_map(|it| &it.tables);

@@ -35,6 +35,7 @@ pub(crate) enum Fault {
     ReplicaRemoved,
     ReplicaAdded,
     Restart,
+    BlueGreen,
     Race,
 }
 
@@ -54,6 +55,7 @@ impl Fault {
             Self::ReplicaRemoved => "A replica is removed during a read",
             Self::ReplicaAdded => "The cluster has no replica, and then gets one",
             Self::Restart => "Zero-downtime restart",
+            Self::BlueGreen => "Blue/green switchover",
             Self::Race => "Race before",
         }
     }
@@ -75,7 +77,8 @@ impl Fault {
     fn occurs_in(self, mode: ClusterMode) -> bool {
         match self {
             Self::Conflict | Self::WriterLoss => mode == ClusterMode::MultiMaster,
-            _ if self == Self::Failover || self.concerns_replicas() => mode == ClusterMode::SingleMaster,
+            Self::Failover | Self::BlueGreen => mode == ClusterMode::SingleMaster,
+            _ if self.concerns_replicas() => mode == ClusterMode::SingleMaster,
             _ => true,
         }
     }
@@ -89,7 +92,7 @@ impl Fault {
             Self::WriterLoss | Self::ReplicaRemoved => FaultAction::Crash,
             Self::Hang => FaultAction::Hang,
             Self::Restart => FaultAction::ZeroDowntimeRestart,
-            Self::ReplicaLag | Self::ReplicaAdded | Self::Race => return None,
+            Self::ReplicaLag | Self::ReplicaAdded | Self::BlueGreen | Self::Race => return None,
         };
         let (timing, event) = match &place.point {
             Position::Before(statement) if statement.verb.is_write() => {
@@ -315,6 +318,10 @@ impl Planner<'_> {
                 (if fault == Fault::ReplicaRemoved { read } else { first }, reason)
             }
             Fault::Restart => (last_write, None),
+            Fault::BlueGreen => {
+                let reason = "A switchover is not supported on a running cluster. Use `playground test` without --url.";
+                (last_write, (!self.runner.platform.is_temporary()).then_some(reason))
+            }
             Fault::Failover | Fault::WriterLoss if self.control.instances.len() < 2 => {
                 (commit, Some("The cluster has only one instance."))
             }
@@ -355,6 +362,7 @@ impl Planner<'_> {
             Fault::Hang => Some(Action::Hang),
             Fault::WriterLoss | Fault::ReplicaRemoved => Some(Action::TakeDown),
             Fault::ReplicaAdded => Some(Action::AddReplicas),
+            Fault::BlueGreen => Some(Action::SwitchOver),
             _ => rule.map(Action::Simulate),
         };
         let ordinal = if self.runner.has_command() { trace.ordinal(index) } else { 0 };

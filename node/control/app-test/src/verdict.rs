@@ -270,7 +270,7 @@ impl Judge<'_> {
 
     /// Finds the end of the interrupted transaction, committed without its beginning.
     fn partial_transaction(&self, fault: Fault, writes: &[TracedStatement]) -> Option<Verdict> {
-        let applies = matches!(fault, Fault::Deadlock | Fault::LostWrite | Fault::Restart);
+        let applies = matches!(fault, Fault::Deadlock | Fault::LostWrite | Fault::Restart | Fault::BlueGreen);
         let (first, known) = (writes.first().filter(|_| applies)?, self.baseline.commit_counts());
         let whole = known.keys().filter(|kind| writes.iter().all(|write| kind.contains(write)));
         let fragment = self.run.trace.commits_after_fault().find(|commit| {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use crds::target_time::TargetTime;
 
+use crate::blue_green::commands::BlueGreenCommand;
 use crate::dns_names::Domain;
 use crate::fault_test::TestArgs;
 use crate::object_store::RestoreFromStoreArgs;
@@ -36,6 +37,10 @@ pub struct PlaygroundArgs {
         help_heading = "Global options"
     )]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Cluster to act on if the playground has several, such as green or old blue of a blue/green deployment.
+    /// Default: the cluster that has the manifest's name.
+    #[arg(long, value_name = "NAME", global = true, help_heading = "Global options")]
+    pub(crate) cluster: Option<String>,
 }
 
 impl PlaygroundArgs {
@@ -225,6 +230,12 @@ pub(crate) enum PlaygroundCommand {
     /// List what an upgrade to version 8.4 would refuse or break. Exits with code 1 if it would be refused.
     #[command(after_help = "Example:\n  borealis-node playground upgrade-check")]
     UpgradeCheck(OutputArgs),
+    /// Rehearse a change on a copy of the cluster, and then switch over to the copy. Requires the binary log.
+    #[command(subcommand)]
+    #[command(
+        after_help = "Examples:\n  borealis-node playground blue-green create --engine-version 8.4\n  borealis-node playground blue-green switchover\n  borealis-node playground blue-green delete --delete-old"
+    )]
+    BlueGreen(BlueGreenCommand),
     /// Stop the cluster and delete its data, except snapshots. Asks for confirmation on a terminal.
     #[command(
         after_help = "Examples:\n  borealis-node playground down --keep-data\n  borealis-node playground down --yes"

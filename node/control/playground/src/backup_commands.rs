@@ -98,7 +98,11 @@ fn export_to_file(
 }
 
 /// Asks the running cluster to create a snapshot, and returns its name.
-fn request_snapshot(layout: &DataDir, name: Option<String>, hidden: bool) -> Result<String, PlaygroundError> {
+pub(crate) fn request_snapshot(
+    layout: &DataDir,
+    name: Option<String>,
+    hidden: bool,
+) -> Result<String, PlaygroundError> {
     match send_request(layout, &ControlRequest::Snapshot { name, hidden })? {
         ControlResponse::Success(name) => Ok(name),
         _ => Err(PlaygroundError::Rejected("unexpected response to the snapshot request".into())),

@@ -7,8 +7,9 @@ use serde::Serialize;
 
 use crate::PlaygroundError;
 use crate::args::OutputFormat;
+use crate::cluster_registry;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse, ProcessAction};
-use crate::data_dir::{DataDir, DataDirError};
+use crate::data_dir::{DataDir, DataDirError, DataDirLock};
 use crate::snapshots::SnapshotDir;
 use crate::status::StatusReport;
 
@@ -87,7 +88,9 @@ fn into_status(response: ControlResponse) -> Result<StatusReport, PlaygroundErro
         ControlResponse::Success(text) | ControlResponse::Rejected(text) => {
             Err(PlaygroundError::Rejected(text))
         }
-        ControlResponse::SettingsApplied { .. } => {
+        ControlResponse::SettingsApplied { .. }
+        | ControlResponse::Enrolled { .. }
+        | ControlResponse::Renamed { .. } => {
             Err(PlaygroundError::Rejected("unexpected response to the status request".into()))
         }
     }
@@ -121,7 +124,8 @@ pub(crate) fn confirm_deletion(layout: &DataDir) -> Result<(), PlaygroundError> 
     }
 }
 
-pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundError> {
+/// Stops the cluster if it runs, and locks its directory.
+pub(crate) fn stop(layout: &DataDir) -> Result<DataDirLock, PlaygroundError> {
     match send_request(layout, &ControlRequest::Down) {
         // The data can be deleted even if the cluster is not running.
         Ok(_) | Err(PlaygroundError::Control(ControlError::NotRunning { .. })) => {}
@@ -129,8 +133,13 @@ pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundEr
             if layout.has_only_startup_leftovers() => {}
         Err(error) => return Err(error),
     }
-    let dir_lock = layout.lock_after_supervisor_exits()?;
+    Ok(layout.lock_after_supervisor_exits()?)
+}
+
+pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundError> {
+    let dir_lock = stop(layout)?;
     if keep_data {
+        let layout = cluster_registry::command_dir(layout);
         print_line(&format!(
             "Stopped. The data is kept in {}. To start again, run {}.",
             layout.root().display(),
@@ -159,7 +168,7 @@ pub(crate) fn send_request(
     send_request_within(layout, request, timeout)
 }
 
-fn send_request_within(
+pub(crate) fn send_request_within(
     layout: &DataDir,
     request: &ControlRequest,
     timeout: Duration,

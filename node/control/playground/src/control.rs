@@ -108,6 +108,10 @@ pub(crate) enum ControlRequest {
     ResumeAndWait,
     /// Changes the backtrack window, or disables backtracking.
     SetBacktrackWindow(Option<String>),
+    /// Adds the cluster to the registry, so that it can be part of a deployment.
+    Enroll,
+    /// Starts to apply the names and addresses that the registry has for the cluster.
+    FollowRegistry,
     /// Shuts the cluster down.
     Down,
 }
@@ -135,6 +139,15 @@ pub(crate) enum ControlResponse {
     SettingsApplied {
         /// The server variables that take effect only after a restart.
         pending_restart: Vec<String>,
+    },
+    /// The response to [`ControlRequest::Enroll`].
+    Enrolled {
+        /// The options of `up` for another cluster in the same data directory.
+        up_arguments: Vec<String>,
+    },
+    /// The response to [`ControlRequest::FollowRegistry`].
+    Renamed {
+        is_done: bool,
     },
     /// The request failed. Holds an error message that suggests what to do.
     #[serde(rename = "refused")]

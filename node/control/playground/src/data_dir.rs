@@ -12,7 +12,9 @@
 //! DATA_DIR/storage.new/       replacement disks, during `restore`
 //! DATA_DIR/snapshots/NAME/    a snapshot
 //! DATA_DIR/aws/               state of `up --aws`
-//! DATA_DIR/clusters/NAME/     a cluster created through the RDS API, with the same layout
+//! DATA_DIR/clusters/NAME/     a green cluster or one created through the RDS API, with the same layout
+//! DATA_DIR/playground-clusters.json    the clusters' public names, and their deployments
+//! DATA_DIR/hosts              the clusters' DNS names, with `--domain`
 //! DATA_DIR/clones/NUMBER/     a cluster cloned in the console, with the same layout
 //! DATA_DIR/archive/           the change log for point-in-time recovery, if enabled
 //! DATA_DIR/logs/NAME.log      a process's output
@@ -34,6 +36,7 @@ use crds::node_tls::CertificateAuthorities;
 use node_base_backup::BaseBackup;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster_registry::{ClusterRegistry, HOSTS_FILE, OWN_CLUSTER, REGISTRY_FILE, replace_suffix};
 use crate::instance_list::InstanceListEntry;
 use crate::snapshots::SnapshotError;
 use crate::status::shell_quote;
@@ -107,8 +110,11 @@ pub(crate) fn command_hint(data_dir: &Path, words: &str) -> String {
 /// commands read them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PlaygroundMetadata {
-    /// The cluster's name.
+    /// The name in the nodes' `--cluster` option. After a blue/green switchover, the public name differs.
     pub(crate) cluster: String,
+    /// The end of the names in `roster`, such as `-old1`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) suffix: String,
     /// The spec from the cluster's manifest.
     pub(crate) spec: AuroraClusterSpec,
     /// The DNS suffix of the endpoint names.
@@ -137,7 +143,16 @@ pub(crate) struct PlaygroundMetadata {
     pub(crate) control: PathBuf,
 }
 
-#[derive(Clone, Debug)]
+impl PlaygroundMetadata {
+    pub(crate) fn set_suffix(&mut self, suffix: &str) {
+        for instance in self.roster.iter_mut().flatten().filter(|_| self.suffix != suffix) {
+            instance.name = replace_suffix(&instance.name, &self.suffix, suffix);
+        }
+        suffix.clone_into(&mut self.suffix);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DataDir {
     root: PathBuf,
 }
@@ -164,6 +179,23 @@ impl DataDir {
     /// Returns the parent directory of additional clusters created through the RDS API.
     pub(crate) fn clusters_dir(&self) -> PathBuf {
         self.root.join(CLUSTERS)
+    }
+    /// Returns the data directory whose `clusters/` contains this one, or else this one.
+    pub(crate) fn top(&self) -> DataDir {
+        let top = self.root.parent().filter(|parent| parent.ends_with(CLUSTERS)).and_then(Path::parent);
+        let is_playground =
+            |top: &&Path| top.join(REGISTRY_FILE).exists() || top.join(AWS).join("lock").exists();
+        DataDir { root: top.filter(is_playground).unwrap_or(&self.root).to_owned() }
+    }
+    /// Returns the key of this directory's cluster in the registry.
+    pub(crate) fn registry_key(&self) -> String {
+        let name = self.root.file_name().filter(|_| self.top() != *self);
+        name.map_or_else(|| OWN_CLUSTER.to_owned(), |name| name.to_string_lossy().into_owned())
+    }
+    /// Returns the directory of the cluster that has this key in the registry.
+    pub(crate) fn member(&self, key: &str) -> DataDir {
+        let top = self.top();
+        if key == OWN_CLUSTER { top } else { DataDir { root: top.clusters_dir().join(key) } }
     }
     pub(crate) fn password_file(&self) -> PathBuf {
         self.root.join("password")
@@ -231,7 +263,8 @@ impl DataDir {
         let foreign = |entry: io::Result<fs::DirEntry>| {
             entry.is_ok_and(|entry| {
                 let name = entry.file_name();
-                let expected = [SNAPSHOTS, AWS, CLUSTERS, CLONES, MYSQL_SOCKET, "lost+found"];
+                let expected =
+                    [SNAPSHOTS, AWS, CLUSTERS, CLONES, MYSQL_SOCKET, REGISTRY_FILE, HOSTS_FILE, "lost+found"];
                 !name.as_encoded_bytes().starts_with(b".") && !expected.map(Into::into).contains(&name)
             })
         };
@@ -437,6 +470,15 @@ impl DataDir {
         source.stored_password()?.map_or(Ok(()), |password| self.write_password(&password))
     }
 
+    /// Copies the certificates of another playground's endpoints, so that its clients trust this one too.
+    pub(crate) fn copy_certificates_from(&self, source: &DataDir) -> Result<(), DataDirError> {
+        let read = |name| {
+            let path = source.tls_dir().join(name);
+            fs::read_to_string(&path).map_err(DataDirError::io("read", &path))
+        };
+        write_certificates(&self.tls_dir(), [read("ca.crt")?, read("tls.crt")?, read("tls.key")?])
+    }
+
     /// Issues certificates for the cluster's endpoints, unless they exist and are still `valid`.
     pub(crate) fn ensure_server_certificates(
         &self,
@@ -492,10 +534,17 @@ impl DataDir {
     }
 
     /// Removes everything that the playground created except snapshots, and then the directory if it is
-    /// empty.
+    /// empty. Clients of a cluster that has replaced this one still find the password and the certificates here.
     pub(crate) fn remove(&self, _held: DataDirLock) -> Result<(), DataDirError> {
+        let (top, key) = (self.top(), self.registry_key());
+        let has_successor =
+            key == OWN_CLUSTER && ClusterRegistry::read(self).is_ok_and(|it| it.successor.is_some());
+        let is_removed = |name: &&str| !has_successor || !["tls", "password", "lock"].contains(name);
         let _ = fs::remove_file(self.control_socket());
-        for dir in ["storage", "storage.new", "storage.old", UNPACKED, "archive", "logs", "run", "tls"] {
+        for dir in ["storage", "storage.new", "storage.old", UNPACKED, "archive", "logs", "run", "tls"]
+            .into_iter()
+            .filter(is_removed)
+        {
             let path = self.root.join(dir);
             ignore_not_found(fs::remove_dir_all(&path)).map_err(DataDirError::io("remove", &path))?;
         }
@@ -510,14 +559,25 @@ impl DataDir {
             "setup.json",
             "setup.json.part",
             "lock",
-        ] {
+        ]
+        .into_iter()
+        .filter(is_removed)
+        {
             let path = self.root.join(file);
             ignore_not_found(fs::remove_file(&path)).map_err(DataDirError::io("remove", &path))?;
         }
+        ClusterRegistry::update(self, |registry| {
+            registry.clusters.remove(&key);
+            registry.successor.take_if(|successor| *successor == key);
+            Ok::<_, DataDirError>(())
+        })?;
+        let _ = fs::remove_dir(self.clusters_dir());
         // Removing the clones directory fails if it is not empty, so existing clones are kept.
         let _ = fs::remove_dir(self.root.join(CLONES));
         // Removing the data directory fails if the user has other files in it, which must be kept.
+        let _ = fs::remove_dir(self.snapshots_dir());
         let _ = fs::remove_dir(&self.root);
+        let _ = fs::remove_dir(top.clusters_dir());
         Ok(())
     }
 }

@@ -17,6 +17,7 @@ use serde::Serialize;
 
 use crate::PlaygroundError;
 use crate::args::OutputFormat;
+use crate::cluster_registry::{default_cluster, public_record};
 use crate::commands::{print_json, print_line};
 use crate::data_dir::{DataDir, DataDirError};
 use crate::status::format_columns;
@@ -75,11 +76,13 @@ impl DefaultDataDirs {
     /// Returns the directory in which `up` starts the named cluster or, without a name, the last cluster.
     pub(crate) fn for_cluster(&self, name: Option<&str>) -> Result<DataDir, DataDirError> {
         let (first, current) = (self.first()?, self.current()?);
-        let Some(name) = name else { return Ok(if current.has_metadata_file() { current } else { first }) };
+        let Some(name) = name else {
+            return Ok(if default_cluster(&current)?.has_metadata_file() { current } else { first });
+        };
         let named = self.dir(&format!("{NAMED_DIR_PREFIX}{name}"))?;
-        let use_named = match first.record()? {
+        let use_named = match public_record(&default_cluster(&first)?)? {
             Some(record) => record.cluster != name,
-            None => named.has_metadata_file(),
+            None => default_cluster(&named)?.has_metadata_file(),
         };
         Ok(if use_named { named } else { first })
     }
@@ -88,7 +91,7 @@ impl DefaultDataDirs {
     /// unreachable for commands without `--data-dir`.
     pub(crate) fn ensure_current_is_stopped(&self) -> Result<(), DataDirError> {
         let current = self.current()?;
-        match current.is_running() || current.aws_api_dir().is_running() {
+        match default_cluster(&current)?.is_running() || current.aws_api_dir().is_running() {
             true => Err(DataDirError::AlreadyRunning { path: current.root().to_owned() }),
             false => Ok(()),
         }
@@ -119,9 +122,10 @@ impl DefaultDataDirs {
         let (current, mut playgrounds) = (self.current()?, Vec::new());
         for name in names {
             let layout = self.dir(&name)?;
-            playgrounds.extend(layout.record()?.map(|record| ListedPlayground {
+            let cluster = default_cluster(&layout)?;
+            playgrounds.extend(public_record(&cluster)?.map(|record| ListedPlayground {
                 name: record.cluster,
-                running: layout.is_running(),
+                running: cluster.is_running(),
                 current: layout.root() == current.root(),
                 data_dir: layout.root().to_owned(),
             }));

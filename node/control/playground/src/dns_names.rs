@@ -4,8 +4,6 @@
 
 use std::str::FromStr;
 
-use crds::names::ClusterName;
-
 /// The DNS suffix of a playground's endpoint names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Domain(String);
@@ -33,7 +31,7 @@ impl Domain {
         &self.0
     }
     /// Returns the DNS names of the cluster endpoint and the reader endpoint.
-    pub(crate) fn cluster_endpoint_names(&self, cluster: &ClusterName) -> [String; 2] {
+    pub(crate) fn cluster_endpoint_names(&self, cluster: &str) -> [String; 2] {
         [format!("{cluster}.cluster-{}", self.0), format!("{cluster}.cluster-ro-{}", self.0)]
     }
     /// Returns the DNS name of a custom endpoint.
@@ -43,11 +41,12 @@ impl Domain {
     pub(crate) fn instance_endpoint_name(&self, name: &str) -> String {
         format!("{name}.{}", self.0)
     }
-    /// Returns the names for the server certificate. Instances and custom endpoints use wildcards, so that
-    /// more can be added later.
-    pub(crate) fn certificate_names(&self, cluster: &ClusterName) -> Vec<String> {
+    /// Returns the names for the server certificate. Wildcards cover the instances and endpoints that are added
+    /// or renamed later.
+    pub(crate) fn certificate_names(&self, cluster: &str) -> Vec<String> {
         self.cluster_endpoint_names(cluster)
             .into_iter()
+            .chain(self.cluster_endpoint_names("*"))
             .chain([self.instance_endpoint_name("*"), self.custom_endpoint_name("*")])
             .collect()
     }
@@ -60,8 +59,7 @@ mod tests {
     #[test]
     fn endpoint_names_follow_the_aurora_pattern() {
         let domain: Domain = "borealis.test".parse().expect("a domain");
-        let cluster = ClusterName::new("shop").expect("a name");
-        let [writer, reader] = domain.cluster_endpoint_names(&cluster);
+        let [writer, reader] = domain.cluster_endpoint_names("shop");
         assert_eq!(writer, "shop.cluster-borealis.test");
         assert_eq!(reader, "shop.cluster-ro-borealis.test");
         assert_eq!(domain.instance_endpoint_name("shop-0"), "shop-0.borealis.test");

@@ -126,6 +126,16 @@ impl ProxyNetwork {
         self.links.iter().find(|link| link.from == from && link.to == to).map(|link| link.address)
     }
 
+    pub(crate) fn rename(&mut self, old: &str, new: &str) {
+        let renamed = |name: &str| if name == old { new } else { name }.to_owned();
+        for link in &mut self.links {
+            (link.from, link.to) = (renamed(&link.from), renamed(&link.to));
+        }
+        let partitions = self.partitions.iter();
+        self.partitions =
+            partitions.map(|((from, to), kind)| ((renamed(from), renamed(to)), *kind)).collect();
+    }
+
     pub(crate) fn partitions(&self) -> Vec<PartitionReport> {
         let report = |((from, to), kind): (&Direction, &PartitionKind)| PartitionReport {
             from: from.clone(),

@@ -42,9 +42,18 @@ impl InstanceListEntry {
 
 /// Returns the instances that the manifest specifies.
 pub(crate) fn from_manifest(cluster: &ValidatedCluster) -> Vec<InstanceListEntry> {
+    with_names(cluster, cluster.name.as_str(), "")
+}
+
+/// Returns the instances that the manifest specifies, named like `BASE_NAME-0SUFFIX`.
+pub(crate) fn with_names(
+    cluster: &ValidatedCluster,
+    base_name: &str,
+    suffix: &str,
+) -> Vec<InstanceListEntry> {
     let entry = |number| InstanceListEntry {
         number,
-        name: cluster.name.instance(number),
+        name: format!("{base_name}-{number}{suffix}"),
         tier: cluster.tier(number),
     };
     (0..cluster.instances).map(entry).collect()

@@ -6,7 +6,7 @@
 //! replicas, as Kubernetes Services would ([`routes`], [`endpoints`]). It also serves the console
 //! ([`web_console`]). With `up --partitionable` it proxies the connections between nodes to simulate network
 //! partitions ([`fault_proxy`]). A cluster can be created or restored from a [snapshot](snapshots)
-//! ([`backup_commands`]). The other commands talk to the supervisor through a socket ([`control`]).
+//! ([`backup_commands`]), or replaced by a copy ([`blue_green`]). The other commands talk to the supervisor through a socket ([`control`]).
 //!
 //! Invariants:
 //! - A lock ensures one supervisor per data directory, and no child process outlives it.
@@ -19,6 +19,8 @@
 mod args;
 mod aws;
 mod backup_commands;
+mod blue_green;
+mod cluster_registry;
 mod commands;
 mod connect;
 mod container;
@@ -190,16 +192,18 @@ pub fn run(
     export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
     // `up` chooses its own directory, and `validate`, `test` and `list` need none.
-    let data_dir = || match &args.data_dir {
+    let given_dir = || match &args.data_dir {
         Some(path) => DataDir::at(path),
         None => DefaultDataDirs::from_environment()?.current(),
     };
+    let cluster = args.cluster.as_deref();
+    let data_dir = || cluster_registry::select(&given_dir()?, cluster);
     let process = |action, args: &ProcessTargetArgs| {
         process_commands::apply_to_targets(&data_dir()?, action, &args.targets)
     };
     let send = |request| commands::send_and_print(&data_dir()?, &request);
     match &args.command {
-        PlaygroundCommand::Up(up_args) => up::up(up_args, args.data_dir.as_deref(), check),
+        PlaygroundCommand::Up(up_args) => up::up(up_args, args.data_dir.as_deref(), cluster, check),
         PlaygroundCommand::Status(args) => commands::status(&data_dir()?, args.output),
         PlaygroundCommand::Connect(args) => connect::connect(&data_dir()?, args),
         PlaygroundCommand::Logs(args) => logs::logs(&data_dir()?, args),
@@ -239,14 +243,16 @@ pub fn run(
         }
         PlaygroundCommand::Verify(args) => verify::verify(&data_dir()?, args),
         PlaygroundCommand::UpgradeCheck(args) => upgrade_check::upgrade_check(&data_dir()?, args.output),
+        PlaygroundCommand::BlueGreen(command) => blue_green::commands::run(&data_dir()?, command, check),
         PlaygroundCommand::Down { keep_data, yes } => {
-            let data_dir = data_dir()?;
+            let (given_dir, data_dir) = (given_dir()?, data_dir()?);
+            let is_named = cluster.is_some() || given_dir != given_dir.top();
             if !keep_data && !yes {
                 commands::confirm_deletion(&data_dir)?;
             }
-            match aws::down(&data_dir, *keep_data)? {
+            match !is_named && aws::down(&given_dir, *keep_data)? {
                 true => Ok(()),
-                false => commands::down(&data_dir, *keep_data),
+                false => blue_green::siblings::down(&data_dir, is_named, *keep_data),
             }
         }
     }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::names::Component;
+use node_api::replication::ReplicationStatus;
 use node_api::{Fault, FaultKind, NodeStatus, SettingsStatus};
 use node_mysql::HandoffSender;
 use rustix::process::Signal;
@@ -48,6 +49,8 @@ pub(crate) enum StopReason {
     Removed,
     /// Stopped by auto-pause. The instance starts again when the cluster resumes.
     AutoPaused,
+    /// Stopped for a blue/green switchover. The instance starts again with its new name.
+    Renamed,
 }
 
 #[derive(Debug)]
@@ -90,7 +93,7 @@ impl RunningProcess {
         self.stop_reason = Some(stop_reason);
         let signals: &[Signal] = match stop_reason {
             StopReason::Killed | StopReason::DiskErased => &[Signal::KILL],
-            StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused => {
+            StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused | StopReason::Renamed => {
                 // A paused process needs SIGCONT before it can handle SIGTERM.
                 self.paused = false;
                 &[Signal::TERM, Signal::CONT]
@@ -174,6 +177,13 @@ impl NodeProcess {
         }
     }
 
+    pub(crate) fn replication(&self) -> Option<&ReplicationStatus> {
+        match self.running()?.status.as_ref()? {
+            NodeStatus::Instance(status) => status.replication.as_ref(),
+            NodeStatus::Storage(_) | NodeStatus::Archive(_) => None,
+        }
+    }
+
     pub(crate) fn reported_settings(&self) -> Option<&SettingsStatus> {
         match self.running()?.status.as_ref()? {
             NodeStatus::Instance(status) => status.settings.as_ref(),
@@ -236,7 +246,9 @@ impl NodeProcess {
             LifecycleState::Running(running) if running.has_fault(FaultKind::KeepDown) => ProcessState::Dead,
             LifecycleState::Running(running) if is_ready(running.status.as_ref()) => ProcessState::Ready,
             LifecycleState::Running(running) if running.was_ready => ProcessState::Unready,
-            LifecycleState::Running(_) => ProcessState::Starting,
+            LifecycleState::Running(_) | LifecycleState::Terminated(StopReason::Renamed) => {
+                ProcessState::Starting
+            }
             LifecycleState::Terminated(
                 StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused,
             ) => ProcessState::Stopped,

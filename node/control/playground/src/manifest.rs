@@ -277,6 +277,7 @@ mod tests {
         let last = PlaygroundMetadata {
             cluster: other.metadata.name.clone(),
             spec: other.spec.clone(),
+            suffix: String::new(),
             domain: None,
             roster: None,
             user: None,

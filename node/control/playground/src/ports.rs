@@ -47,6 +47,8 @@ pub(crate) struct PortBlock {
     _guard: TcpListener,
     first: u16,
     next_port: u16,
+    /// Ports that belong to another cluster, which may be stopped.
+    excluded: Vec<u16>,
 }
 
 impl PortBlock {
@@ -60,11 +62,24 @@ impl PortBlock {
             (FIRST_BLOCK_PORT..FIRST_BLOCK_PORT + BLOCK_COUNT * PORTS_PER_BLOCK).contains(first)
         };
         for first in preferred.into_iter().filter(is_in_range).chain(others) {
-            if let Ok(guard) = listen(loopback(first)) {
-                return Ok(PortBlock { _guard: guard, first, next_port: first + 1 });
+            if let Some(block) = PortBlock::reserve_exactly(first) {
+                return Ok(block);
             }
         }
         Err(PortsError::Exhausted)
+    }
+
+    pub(crate) fn reserve_any() -> Result<PortBlock, PortsError> {
+        PortBlock::reserve(None, getrandom::u32().unwrap_or(0))
+    }
+
+    pub(crate) fn reserve_exactly(first: u16) -> Option<PortBlock> {
+        listen(loopback(first)).ok().map(|guard| PortBlock {
+            _guard: guard,
+            first,
+            next_port: first + 1,
+            excluded: Vec::new(),
+        })
     }
 
     /// Returns the first port, which identifies the block.
@@ -72,12 +87,16 @@ impl PortBlock {
         self.first
     }
 
+    pub(crate) fn exclude(&mut self, ports: impl IntoIterator<Item = u16>) {
+        self.excluded.extend(ports);
+    }
+
     /// Returns the next free port of the block.
     pub(crate) fn next_port(&mut self) -> Result<u16, PortsError> {
         while self.next_port < self.first + PORTS_PER_BLOCK {
             let port = self.next_port;
             self.next_port += 1;
-            if listen(loopback(port)).is_ok() {
+            if !self.excluded.contains(&port) && listen(loopback(port)).is_ok() {
                 return Ok(port);
             }
         }
@@ -87,7 +106,9 @@ impl PortBlock {
     /// Returns a free port of the block that is not in `taken`.
     pub(crate) fn free_port_except(&self, taken: &[u16]) -> Result<u16, PortsError> {
         let mut all = self.first + 1..self.first + PORTS_PER_BLOCK;
-        let free = |port: &u16| !taken.contains(port) && listen(loopback(*port)).is_ok();
+        let free = |port: &u16| {
+            !taken.contains(port) && !self.excluded.contains(port) && listen(loopback(*port)).is_ok()
+        };
         all.find(free).ok_or(PortsError::Exhausted)
     }
 
@@ -96,6 +117,10 @@ impl PortBlock {
         let block = (self.first - FIRST_BLOCK_PORT) / PORTS_PER_BLOCK;
         Ipv4Addr::new(127, 1, block as u8, endpoint)
     }
+}
+
+pub(crate) fn have_shared_port(addresses: &[SocketAddr]) -> bool {
+    matches!(addresses, [first, second, ..] if first.port() == second.port())
 }
 
 /// Returns `count` distinct MySQL addresses that share one port: the requested one, a default one, or a free

@@ -19,6 +19,7 @@ use node_mysql::{HandoffReceiver, HandoffSender};
 use tokio::sync::watch;
 
 use crate::args::UpArgs;
+use crate::cluster_registry::ClusterIdentity;
 use crate::custom_endpoints::CustomEndpoints;
 use crate::data_dir::DataDir;
 use crate::endpoint_routing::EndpointRoutes;
@@ -46,6 +47,8 @@ pub(crate) struct ClusterSetup {
     pub(crate) args: UpArgs,
     pub(crate) layout: DataDir,
     pub(crate) cluster: ValidatedCluster,
+    /// The public names that the instances run with.
+    pub(crate) identity: ClusterIdentity,
     /// The cluster's manifest, serialized.
     pub(crate) manifest: String,
     pub(crate) credentials: Credentials,
@@ -94,19 +97,30 @@ pub(crate) fn has_instance_endpoints(args: &UpArgs, cluster: &ValidatedCluster) 
 
 /// Allocates addresses for the endpoints and processes. MySQL addresses are assigned as the command-line
 /// options specify, first to the endpoints and then to the instances. All other ports come from the
-/// playground's reserved port block.
+/// playground's reserved port block. A cluster keeps its `registered` addresses unless the options rule them out.
 pub(crate) fn allocate_addresses(
     cluster: &ValidatedCluster,
     instances: Vec<InstanceListEntry>,
     args: &UpArgs,
     block: &mut PortBlock,
+    registered: &[SocketAddr],
 ) -> Result<AllocatedAddresses, PortsError> {
     let endpoints = match cluster.mode {
         ClusterMode::SingleMaster => 2,
         ClusterMode::MultiMaster => 0,
     };
     let needed = instances.iter().map(|instance| instance.number + 1).max().unwrap_or(1);
+    let fits = |first: &SocketAddr| {
+        registered.len() >= endpoints + usize::from(needed)
+            && args.port.is_none_or(|port| port == 0 || port == first.port())
+            && ports::have_shared_port(registered) == args.uses_shared_port()
+            && (args.uses_shared_port() || first.ip() == args.bind_ip())
+    };
     let mut mysql = match args.uses_shared_port() {
+        _ if registered.first().is_some_and(fits) => {
+            registered.iter().try_for_each(|address| ports::listen(*address).map(drop))?;
+            registered.to_vec()
+        }
         true => ports::shared_port_addresses(args.port, endpoints + usize::from(INSTANCES_MAX), block)?,
         false => ports::mysql_addresses(args.bind_ip(), args.port, endpoints + usize::from(needed), block)?,
     };

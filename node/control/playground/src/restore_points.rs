@@ -10,6 +10,7 @@ use console::restore_points::{FetchRestorePoints, RestorePoints, SnapshotInfo};
 use console::{ActionError, ActionFuture};
 use tokio::sync::oneshot;
 
+use crate::cluster_registry::OWN_CLUSTER;
 use crate::control::{self, ControlReplyTarget, ControlRequest, ControlResponse};
 use crate::data_dir::DataDir;
 use crate::process;
@@ -92,7 +93,11 @@ pub(crate) fn start_clone(layout: &DataDir, at: Option<String>, snapshot: Option
 fn run_playground_command(root: PathBuf, words: Vec<String>) -> Result<String, ActionError> {
     let program = process::current_binary().map_err(ActionError::failed)?;
     let mut command = Command::new(program);
-    command.args(["--log", "warn", "playground", "--data-dir"]).arg(root).args(words).stdin(Stdio::null());
+    command
+        .args(["--log", "warn", "playground", "--cluster", OWN_CLUSTER, "--data-dir"])
+        .arg(root)
+        .args(words)
+        .stdin(Stdio::null());
     let output = command.output().map_err(ActionError::failed)?;
     let to_text = |text: &[u8]| String::from_utf8_lossy(text).trim().to_owned();
     match output.status.success() {

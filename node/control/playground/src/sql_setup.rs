@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
-use crds::setup::SetupSpec;
+use crds::replication::ValidatedReplication;
+use crds::setup::{KeyReference, SetupSpec};
 use crds::validate::SpecError;
 use mysql::Conn;
+use node_api::replication::{ReplicationCommand, ReplicationSource};
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
-use node_setup::databases;
 use node_setup::init_sql::{self, LoadedScript, ScriptError, decode_script, script_source};
 use node_setup::sql::{SqlError, execute};
 use node_setup::users::{self, Password, UserError};
+use node_setup::{databases, replication};
 use serde::{Deserialize, Serialize};
 
 use crate::PlaygroundError;
 use crate::data_dir::{DataDir, DataDirError, random_password};
-use crate::manifest::{ManifestError, ValidatedManifest};
+use crate::manifest::{ManifestError, ManifestOrigin, ValidatedManifest};
 use crate::status::Credentials;
 
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +31,8 @@ pub enum SetupError {
     User(String, #[source] UserError),
     #[error("spec.users must not list the administrator {0}")]
     Administrator(String),
+    #[error("cannot apply spec.replication")]
+    Replication(#[source] SqlError),
     #[error("the init SQL script {0} failed")]
     Script(String, #[source] ScriptError),
 }
@@ -43,6 +47,12 @@ pub(crate) struct SqlSetup {
     /// These scripts never run again, even if a backtrack undoes them.
     completed_scripts: BTreeSet<String>,
     manages_users: bool,
+    /// The source in `spec.replication`, with its password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<ReplicationSource>,
+    /// Whether the cluster may have a source from an earlier manifest.
+    #[serde(default)]
+    manages_source: bool,
     /// Changes whenever the passwords are read again.
     version: String,
 }
@@ -62,6 +72,19 @@ pub(crate) fn connect(address: SocketAddr, login: &Credentials) -> Result<Conn, 
 pub(crate) fn connect_without_sql_mode(address: SocketAddr, login: &Credentials) -> Result<Conn, SqlError> {
     let mut connection = connect(address, login)?;
     execute(&mut connection, "SET sql_mode = ''").map(|()| connection)
+}
+
+fn read_source(
+    replication: &ValidatedReplication,
+    origin: &ManifestOrigin,
+) -> Result<ReplicationSource, String> {
+    let read = |key: &str| {
+        let reference = KeyReference { name: replication.secret_name.clone(), key: key.to_owned() };
+        origin.referenced_text("Secret", &reference)
+    };
+    // This error tells a missing Secret from a missing key.
+    read("username")?;
+    replication.source(|key| read(key).ok()).map_err(|error| error.to_string())
 }
 
 impl SqlSetup {
@@ -116,7 +139,15 @@ impl SqlSetup {
             });
         }
         self.manages_users |= !spec.users.is_empty();
-        self.is_pending = self.manages_users || !self.scripts.is_empty() || !spec.databases.is_empty();
+        self.source = (manifest.cluster.replication.as_ref())
+            .map(|replication| read_source(replication, origin))
+            .transpose()
+            .map_err(|message| invalid("spec.replication", message))?;
+        self.manages_source |= self.source.is_some();
+        self.is_pending = self.manages_users
+            || self.manages_source
+            || !self.scripts.is_empty()
+            || !spec.databases.is_empty();
         self.version = random_password()?;
         Ok(self)
     }
@@ -143,7 +174,34 @@ impl SqlSetup {
             }
             self.apply_users(spec, &mut connect_without_sql_mode(writer, login)?, login)?;
         }
-        Ok(Self { is_pending: false, ..self })
+        // Replication starts last, because the init SQL may create the tables that it changes.
+        if self.manages_source {
+            replication::send(&mut session, &ReplicationCommand::ApplyManifest(self.source.clone()))
+                .map_err(SetupError::Replication)?;
+        }
+        Ok(Self { is_pending: false, manages_source: self.source.is_some(), ..self })
+    }
+
+    /// Like [`Self::apply`], but skips a cluster that a blue/green deployment keeps from accepting writes.
+    pub(crate) fn apply_in_deployment(
+        self,
+        spec: &SetupSpec,
+        writer: SocketAddr,
+        login: &Credentials,
+    ) -> Result<Self, SetupError> {
+        let record = replication::observe(&mut connect(writer, login)?)?.deployment;
+        if record.is_some_and(|it| !it.accepts_writes() || it.is_switching_over()) {
+            tracing::warn!(
+                "the manifest's SQL setup was skipped, because a blue/green deployment keeps the cluster read-only"
+            );
+            return Ok(Self { is_pending: false, ..self });
+        }
+        self.apply(spec, writer, login)
+    }
+
+    /// Returns the setup of a green cluster, which later takes over the manifest with its completed scripts.
+    pub(crate) fn for_green(self) -> Self {
+        Self { completed_scripts: self.completed_scripts.clone(), ..self.for_clone() }
     }
 
     fn apply_users(

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::backup_commands;
+use crate::cluster_registry::{ClusterIdentity, ClusterRegistry};
 use crate::commands::{DEFAULT_USER, system_error};
 use crate::custom_endpoints::CustomEndpoints;
 use crate::data_dir::{self, DataDir, DataDirError, DataDirLock, PlaygroundMetadata};
@@ -41,6 +42,7 @@ pub(crate) struct ReservedCluster {
     previous_record: Option<PlaygroundMetadata>,
     dir_lock: DataDirLock,
     block: PortBlock,
+    identity: ClusterIdentity,
     address_plan: AllocatedAddresses,
     console: std::net::TcpListener,
     /// Whether the cluster is, or was originally, created from a snapshot.
@@ -64,7 +66,12 @@ impl ReservedCluster {
         mut accepted: ValidatedManifest,
     ) -> Result<ReservedCluster, PlaygroundError> {
         let dir_lock = layout.create_and_lock()?;
-        let previous_record = layout.record()?;
+        let mut previous_record = layout.record()?;
+        let registry = ClusterRegistry::read(layout)?;
+        let registered = registry.identity(layout);
+        if let Some((record, identity)) = previous_record.as_mut().zip(registered) {
+            record.set_suffix(&identity.suffix);
+        }
         if let Some(previous_record) = &previous_record {
             manifest::check_compatible_with_data(&accepted, layout, previous_record)?;
         }
@@ -86,6 +93,16 @@ impl ReservedCluster {
             previous_record.as_ref().and_then(|previous_record| previous_record.port_block),
             random,
         )?;
+        let kept_addresses = registry.kept_addresses(&layout.registry_key());
+        let all_kept = registry.clusters.keys().flat_map(|key| registry.kept_addresses(key));
+        block.exclude(all_kept.map(SocketAddr::port));
+        let mut identity = registered.cloned().unwrap_or_else(|| ClusterIdentity {
+            base_name: accepted.cluster.name.to_string(),
+            suffix: String::new(),
+            addresses: Vec::new(),
+            address_block: block.first(),
+            hosts: Vec::new(),
+        });
         let changed = previous_record
             .as_ref()
             .filter(|_| args.file.is_none())
@@ -93,10 +110,18 @@ impl ReservedCluster {
         let instances = match changed {
             Some(instances) => instances,
             None if args.no_instances => Vec::new(),
-            None => instance_list::from_manifest(&accepted.cluster),
+            None => instance_list::with_names(&accepted.cluster, &identity.base_name, &identity.suffix),
         };
-        let address_plan =
-            process_config::allocate_addresses(&accepted.cluster, instances, args, &mut block)?;
+        let address_plan = process_config::allocate_addresses(
+            &accepted.cluster,
+            instances,
+            args,
+            &mut block,
+            kept_addresses,
+        )?;
+        if address_plan.instance_addresses.last() != identity.addresses.last() {
+            identity.address_block = block.first();
+        }
         let console = SocketAddr::new(args.bind_ip(), args.console.map_or_else(|| block.next_port(), Ok)?);
         let console = ports::listen(console)?;
         let archive_port =
@@ -122,6 +147,7 @@ impl ReservedCluster {
             previous_record,
             dir_lock,
             block,
+            identity,
             address_plan,
             console,
             from_snapshot,
@@ -142,6 +168,7 @@ impl ReservedCluster {
             previous_record,
             dir_lock,
             block,
+            identity,
             address_plan: AllocatedAddresses { endpoints, instance_addresses, processes },
             console,
             from_snapshot,
@@ -152,7 +179,7 @@ impl ReservedCluster {
         let (user, password) = (user.to_owned(), layout.password()?);
         let domain = args.domain.as_ref().map(|domain| domain.as_str().to_owned());
         let mut names =
-            args.domain.as_ref().map(|domain| domain.certificate_names(&cluster.name)).unwrap_or_default();
+            args.domain.as_ref().map(|domain| domain.certificate_names(&identity.name())).unwrap_or_default();
         names.extend(
             args.bind.filter(|ip| !ip.is_unspecified() && !ip.is_loopback()).as_ref().map(IpAddr::to_string),
         );
@@ -170,6 +197,7 @@ impl ReservedCluster {
         let text = serde_json::to_string(&manifest).expect("plain data becomes JSON");
         layout.write_metadata(&PlaygroundMetadata {
             cluster: manifest.metadata.name,
+            suffix: identity.suffix.clone(),
             spec: manifest.spec,
             domain,
             roster: (changed || args.no_instances)
@@ -201,6 +229,7 @@ impl ReservedCluster {
             args,
             layout,
             cluster,
+            identity,
             manifest: text,
             credentials: Credentials { user, password, database },
             binary: process::current_binary().map_err(system_error("locate the borealis-node binary"))?,
@@ -241,6 +270,11 @@ impl UnopenedEndpoints {
 impl PreparedCluster {
     pub(crate) fn pending_endpoints(&self) -> UnopenedEndpoints {
         UnopenedEndpoints { addresses: self.setup.endpoint_addresses(), routes: self.routes.clone() }
+    }
+
+    /// Returns the options of `up` for the other clusters of the data directory.
+    pub(crate) fn sibling_arguments(&self) -> Vec<String> {
+        crate::blue_green::siblings::up_arguments(&self.setup.args, &self.setup.endpoints)
     }
 
     pub(crate) fn routes(&self) -> watch::Receiver<EndpointRoutes> {

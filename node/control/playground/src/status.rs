@@ -9,6 +9,7 @@ pub(crate) use console::cluster_view::NodeState as ProcessState;
 use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use crds::target_time::format_unix_ms;
+use node_api::replication::ReplicationStatus;
 use node_api::{Fault, ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +66,9 @@ pub(crate) struct StatusReport {
     /// The state of auto-pause, if it is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) auto_pause: Option<AutoPauseReport>,
+    /// The state of inbound replication, if the writer has a source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replication: Option<ReplicationStatus>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -275,9 +279,11 @@ impl StatusReport {
             errors =
                 one.last_error.iter().chain(store).map(|text| format!("{}: {text}\n", one.name)).collect();
         }
+        let replication = self.replication.iter().map(|status| format!("\nInbound {status}"));
         format!(
-            "{}\n\n{}\n{}{}{}{}",
+            "{}{}\n\n{}\n{}{}{}{}",
             self.health(),
+            replication.collect::<String>(),
             self.format_endpoints(),
             format_columns(&rows),
             errors,
@@ -416,6 +422,7 @@ pub(crate) mod tests {
             table_warnings: Vec::new(),
             targets: None,
             auto_pause: None,
+            replication: None,
         }
     }
 

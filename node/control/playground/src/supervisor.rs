@@ -10,6 +10,7 @@ mod control_requests;
 mod data_dir_identity;
 mod realism;
 mod reconfigure;
+mod rename;
 mod restore;
 mod snapshot_schedule;
 mod sql_setup;
@@ -32,6 +33,7 @@ use tracing::{error, info, warn};
 use archive::ArchiverProcess;
 use auto_pause::AutoPauseState;
 use control_requests::is_mutating;
+use rename::RenameState;
 
 use crate::PlaygroundError;
 use crate::control::{self, ControlReplyTarget, ControlRequest, ControlResponse};
@@ -42,7 +44,7 @@ use crate::sql_setup::{SetupError, SqlSetup};
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::StatusReport;
 use crate::status_watch::watch_node_status;
-use crate::{timed_faults, web_console};
+use crate::{blue_green, timed_faults, web_console};
 
 /// How long to wait for killed processes to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -92,6 +94,8 @@ enum SupervisorEvent {
     ProgressDue,
     /// Timer for checking whether the cluster must pause or resume.
     AutoPauseDue,
+    /// Timer for the next step of a rename.
+    RenameDue,
     StartupTimedOut,
     Interrupted(&'static str),
 }
@@ -121,6 +125,7 @@ struct Supervisor {
     /// The archive process, if the manifest enables it.
     archiver: Option<ArchiverProcess>,
     auto_pause: AutoPauseState,
+    rename: RenameState,
     /// The numbers of the instances whose endpoints listen.
     instance_endpoints: BTreeSet<u16>,
     highest_epoch: u64,
@@ -164,6 +169,7 @@ pub(crate) async fn run(
         restoring: false,
         archiver: ArchiverProcess::from_setup(&setup),
         auto_pause: AutoPauseState::new(&setup),
+        rename: RenameState::default(),
         instance_endpoints: (setup.processes.iter().filter(|one| one.client_address != one.address))
             .map(|one| one.number)
             .collect(),
@@ -186,11 +192,14 @@ pub(crate) async fn run(
     supervisor.run_snapshot_schedule();
     supervisor.poll_password_file();
     supervisor.report_progress();
+    let controller = supervisor.start_deployment_controller()?;
     while !supervisor.shutting_down {
         let event = incoming.recv().await.expect("the supervisor has a sender");
         supervisor.handle_event(event);
         supervisor.advance_auto_pause();
+        supervisor.advance_rename();
     }
+    drop(controller);
     let cause = if supervisor.waiting_for_shutdown.is_empty() {
         ShutdownCause::Signal
     } else {
@@ -211,6 +220,15 @@ pub(crate) async fn run(
 }
 
 impl Supervisor {
+    /// If this cluster is green, drives its deployment until the result is dropped. A step is safe to interrupt, so
+    /// nothing waits for the thread.
+    fn start_deployment_controller(&self) -> Result<std::sync::mpsc::Sender<()>, PlaygroundError> {
+        let ((sender, stop), layout) = (std::sync::mpsc::channel(), self.setup.layout.clone());
+        let thread = std::thread::Builder::new().name("blue-green".into());
+        (thread.spawn(move || blue_green::run_controller(&layout, &stop)).map(|_| sender))
+            .map_err(|source| PlaygroundError::System { action: "start a thread", source })
+    }
+
     fn listen_for_requests(&mut self) -> Result<(), PlaygroundError> {
         let path = self.setup.layout.control_socket();
         let listener =
@@ -313,6 +331,7 @@ impl Supervisor {
             SupervisorEvent::PasswordDue => self.poll_password_file(),
             SupervisorEvent::ProgressDue => self.report_progress(),
             SupervisorEvent::AutoPauseDue => {}
+            SupervisorEvent::RenameDue => self.rename.end_timer(),
             SupervisorEvent::SqlSetupFinished(result) => self.finish_sql_setup(result),
             SupervisorEvent::StartupTimedOut => self.log_unready_processes(),
             SupervisorEvent::Interrupted(by) => {

@@ -6,8 +6,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::args::UpArgs;
+use crate::blue_green::siblings;
+use crate::cluster_registry::{self, OWN_CLUSTER};
 use crate::commands::{
-    DEFAULT_USER, fetch_status, print_line, print_notice, system_error, wait_for_status_change,
+    self, DEFAULT_USER, fetch_status, print_line, print_notice, system_error, wait_for_status_change,
 };
 use crate::container::ParameterValidator;
 use crate::control::ControlError;
@@ -29,6 +31,7 @@ const SUPERVISOR_LOG: &str = "playground";
 pub(crate) fn up(
     args: &UpArgs,
     data_dir: Option<&Path>,
+    cluster: Option<&str>,
     check: ParameterValidator,
 ) -> Result<(), PlaygroundError> {
     if let Some(port) = args.aws {
@@ -42,7 +45,12 @@ pub(crate) fn up(
     if args.supervise {
         process::detach_from_terminal();
     }
-    let (accepted, layout) = read_manifest(args, data_dir)?;
+    let has_siblings = cluster.is_none() && !args.supervise;
+    if !args.supervise && start_missing_clusters(data_dir, cluster)? {
+        return Ok(());
+    }
+    let (accepted, layout) = read_manifest(args, data_dir, cluster)?;
+    let stopped_siblings = if has_siblings { siblings::stopped(&layout)? } else { Vec::new() };
     let mut args = args.clone();
     if args.is_started_by_user() {
         manifest::check_parameters(&accepted, check)?;
@@ -53,9 +61,9 @@ pub(crate) fn up(
     let ValidatedManifest { manifest, cluster, .. } = accepted.clone();
     let reserved = ReservedCluster::reserve(&args, &layout, accepted)?;
     if args.supervise {
-        return run(reserved, args, &layout, &user, None).map(drop);
+        return run(reserved, args, &layout, &user, None, Vec::new()).map(drop);
     }
-    make_default_playground(&layout)?;
+    make_default_playground(&layout.top())?;
     let progress = StartupProgress::begin(&cluster);
     if args.detach {
         // All validation errors have been reported in the foreground by now.
@@ -63,9 +71,23 @@ pub(crate) fn up(
         std::fs::write(&path, text.expect("a manifest serializes to JSON"))
             .map_err(DataDirError::io("write", &path))?;
         drop(reserved);
-        return start_detached(&args, cluster.name.as_str(), &layout, progress);
+        start_detached(&args, cluster.name.as_str(), &layout, progress)?;
+        return match stopped_siblings.is_empty() {
+            true => Ok(()),
+            false => siblings::start_all(&stopped_siblings, &siblings::enroll(&layout)?),
+        };
     }
-    match run(reserved, args, &layout, &user, Some(progress))? {
+    let cause = run(reserved, args, &layout, &user, Some(progress), stopped_siblings)?;
+    if has_siblings && matches!(cause, ShutdownCause::Signal) {
+        // After a switchover, commands act on another cluster.
+        let default = cluster_registry::default_cluster(&layout.top())?;
+        siblings::stop_all(&default)?;
+        if default != layout && layout == layout.top() {
+            commands::stop(&default)?;
+        }
+    }
+    let layout = cluster_registry::command_dir(&layout);
+    match cause {
         ShutdownCause::Signal => print_line(&format!(
             "\nStopped. The data is kept in {}.\n{}",
             layout.root().display(),
@@ -76,31 +98,61 @@ pub(crate) fn up(
     Ok(())
 }
 
+/// Starts the stopped clusters beside a running one, or the named cluster with the running one's options. Returns
+/// false if there is no such cluster.
+fn start_missing_clusters(data_dir: Option<&Path>, cluster: Option<&str>) -> Result<bool, PlaygroundError> {
+    let given = data_dir.map_or_else(|| DefaultDataDirs::from_environment()?.current(), DataDir::at)?;
+    let default = cluster_registry::default_cluster(&given)?;
+    if cluster == Some(OWN_CLUSTER) || !default.is_running() {
+        return Ok(false);
+    }
+    let (selected, mut stopped) = (cluster_registry::select(&given, cluster)?, siblings::stopped(&default)?);
+    stopped.retain(|sibling| cluster.is_none() || *sibling == selected);
+    if stopped.is_empty() {
+        return Ok(false);
+    }
+    siblings::start_all(&stopped, &siblings::enroll(&default)?)?;
+    for sibling in stopped {
+        print_line(&format!(
+            "Started the cluster in {} with the running one's options.",
+            sibling.root().display()
+        ));
+    }
+    Ok(true)
+}
+
 /// Reads and validates the manifest, and chooses the data directory for its cluster.
 fn read_manifest(
     args: &UpArgs,
     data_dir: Option<&Path>,
+    cluster: Option<&str>,
 ) -> Result<(ValidatedManifest, DataDir), PlaygroundError> {
+    let choose = |name| {
+        let layout = choose_data_dir(args, data_dir, |dirs| dirs.for_cluster(name))?;
+        // A supervisor in the background is given its cluster's own directory.
+        if args.supervise { Ok(layout) } else { cluster_registry::select(&layout, cluster) }
+    };
     // The file may be a pipe, which can be read only once.
     let file = args.accepted_manifest.as_ref().or(args.file.as_ref());
-    let (manifest, origin) = match (file, &args.from_snapshot) {
+    let (mut manifest, origin) = match (file, &args.from_snapshot) {
         (Some(file), _) => manifest::read(Some(file), None)?,
         (None, Some(snapshot)) => {
             manifest::read_from_snapshot(snapshot, &snapshots::read_backup_manifest(snapshot)?)?
         }
-        (None, None) => {
-            let layout = choose_data_dir(args, data_dir, |dirs| dirs.for_cluster(None))?;
-            manifest::read(None, layout.record()?.as_ref())?
-        }
+        (None, None) => manifest::read(None, choose(None)?.record()?.as_ref())?,
     };
     if let Some(path) = &args.accepted_manifest {
         // If the temporary copy of the manifest cannot be removed now, `down` removes it.
         let _ = std::fs::remove_file(path);
     }
-    let accepted = manifest::validate_for_playground(manifest, origin)?;
-    let name = (file.is_some() || args.from_snapshot.is_some()).then(|| accepted.cluster.name.as_str());
-    let layout = choose_data_dir(args, data_dir, |dirs| dirs.for_cluster(name))?;
-    Ok((accepted, layout))
+    let name = manifest::validate_for_playground(manifest.clone(), origin.clone())?.cluster.name;
+    let layout = choose((file.is_some() || args.from_snapshot.is_some()).then(|| name.as_str()))?;
+    let is_public_name =
+        cluster_registry::public_record(&layout)?.is_some_and(|it| it.cluster == name.as_str());
+    if let Some(record) = layout.record()?.filter(|_| is_public_name) {
+        manifest.metadata.name = record.cluster;
+    }
+    Ok((manifest::validate_for_playground(manifest, origin)?, layout))
 }
 
 fn choose_data_dir(
@@ -132,10 +184,15 @@ fn run(
     layout: &DataDir,
     user: &str,
     progress: Option<StartupProgress>,
+    stopped_siblings: Vec<DataDir>,
 ) -> Result<ShutdownCause, PlaygroundError> {
     let prepared = reserved.prepare(args, layout.clone(), user)?;
     let endpoints = prepared.pending_endpoints().open()?;
-    let cause = prepared.run(progress)?;
+    let arguments = prepared.sibling_arguments();
+    let cause = std::thread::scope(|scope| {
+        scope.spawn(|| siblings::warn_about(siblings::start_all(&stopped_siblings, &arguments)));
+        prepared.run(progress)
+    })?;
     // The endpoint thread exits because the supervisor has closed the channel that sends it routing updates.
     let _ = endpoints.join();
     Ok(cause)
@@ -176,7 +233,7 @@ fn start_detached(
         if let Some(report) = &last_report {
             progress.update(report);
             if report.is_ready() {
-                print_ready_message(report, layout.root(), started.elapsed());
+                print_ready_message(report, layout, started.elapsed());
                 return Ok(());
             }
         }
@@ -229,7 +286,9 @@ fn not_ready_error(
 }
 
 /// Prints the endpoints of a cluster that has become ready, and the commands to try next.
-pub(crate) fn print_ready_message(report: &StatusReport, data_dir: &Path, took: Duration) {
+pub(crate) fn print_ready_message(report: &StatusReport, layout: &DataDir, took: Duration) {
+    let layout = cluster_registry::command_dir(layout);
+    let data_dir = layout.root();
     print_line(&format!("Ready after {:.1} s.\n\n{}", took.as_secs_f64(), report.format_endpoints()));
     if let Some(names) = report.format_dns_instructions() {
         print_line(&names);

@@ -160,7 +160,7 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
         actions.extend(setup.args.bind.is_none().then_some("clone"));
     }
     ClusterView {
-        name: setup.cluster.name.as_str().to_owned(),
+        name: setup.identity.name(),
         mode,
         writer: routes.writer.as_ref().map(|writer| writer.name.clone()),
         endpoints: endpoints.chain(instances).map(endpoint).collect(),

@@ -5,13 +5,15 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use crds::cluster::ClusterMode;
 use crds::realism::max_failover_delay;
 use mysql::Conn;
 use node_api::Role;
-use node_app_test::{Address, Cluster, Endpoints, Interruption, Platform, Test, TestError};
+use node_api::blue_green::{DeploymentState, DeploymentStatus};
+use node_app_test::{Address, Cluster, Endpoints, Interruption, Platform, SwitchoverStage, Test, TestError};
 use node_mysql_client::TlsPolicy;
 use node_setup::sql::SqlError;
 use tempfile::TempDir;
@@ -19,6 +21,7 @@ use tempfile::TempDir;
 use super::TestArgs;
 use super::fixture::Fixture;
 use super::processes::Processes;
+use crate::blue_green::{Deployment, GreenOptions, NewDeployment};
 use crate::commands::{fetch_status, send_request};
 use crate::control::{ControlRequest, ProcessAction};
 use crate::data_dir::DataDir;
@@ -112,7 +115,8 @@ impl<'a> TemporaryClusters<'a> {
         })?;
         let endpoints = endpoints(&status, user.and_then(|user| fixture.setup.passwords.get_key_value(user)));
         let instances = status.instances.iter().map(|instance| instance.name.clone()).collect();
-        Ok(TemporaryCluster { directory, status, instances, endpoints })
+        let (interruption, green) = (self.interruption.clone(), OnceLock::new());
+        Ok(TemporaryCluster { green, directory, fixture, interruption, status, instances, endpoints })
     }
 }
 
@@ -169,15 +173,44 @@ impl Drop for ClusterDirectory<'_> {
     }
 }
 
+/// Dropping it ends green's processes.
+struct GreenCluster<'a> {
+    processes: &'a Processes,
+    supervisor: u32,
+    deployment: Deployment,
+}
+
+impl Drop for GreenCluster<'_> {
+    fn drop(&mut self) {
+        self.processes.end_cluster(self.supervisor, self.deployment.green.root());
+    }
+}
+
 struct TemporaryCluster<'a> {
+    /// It is dropped before the directory that contains it.
+    green: OnceLock<GreenCluster<'a>>,
     directory: ClusterDirectory<'a>,
+    fixture: &'a Fixture,
+    interruption: Interruption,
     /// As of the start.
     status: StatusReport,
     instances: Vec<String>,
     endpoints: Endpoints,
 }
 
-impl TemporaryCluster<'_> {
+impl<'a> TemporaryCluster<'a> {
+    fn start_green(&self) -> Result<GreenCluster<'a>, TestError> {
+        let ClusterDirectory { processes, layout, .. } = &self.directory;
+        let new = NewDeployment::begin(layout, &GreenOptions::default(), self.fixture.check)
+            .map_err(TestError::platform)?;
+        let (deployment, mut up) = (new.deployment.clone(), Command::new(process::current_binary()?));
+        up.args(["playground", "up", "--data-dir"]).arg(deployment.green.root()).args(&new.up_arguments);
+        new.clone_blue().map_err(TestError::platform)?;
+        let log = File::create(deployment.green.log_file("playground"))?;
+        let supervisor = processes.start_cluster(|| process::spawn(up, None, log))?.id();
+        Ok(GreenCluster { processes, supervisor, deployment })
+    }
+
     fn writer(&self) -> SocketAddr {
         let writer = self.status.instances.iter().find(|one| one.role == Role::Writer);
         loopback(writer.expect("a ready cluster has a writer").port)
@@ -214,5 +247,31 @@ impl Cluster for TemporaryCluster<'_> {
     }
     fn bring_back(&self, instance: &str) -> Result<(), TestError> {
         self.request(ProcessAction::Start, instance)
+    }
+    fn switch_over(&self, stage: SwitchoverStage) -> Result<(), TestError> {
+        if stage == SwitchoverStage::Prepared {
+            _ = self.green.set(self.start_green()?);
+        }
+        let deployment = &self.green.get().expect("the first stage has started green").deployment;
+        if stage == SwitchoverStage::Decided {
+            deployment.request_switchover(READY_TIMEOUT).map_err(TestError::platform)?;
+        }
+        let (mut controller, began) = (deployment.controller(), Instant::now());
+        self.interruption.wait_for(|| {
+            let DeploymentStatus { state, details, is_decided, .. } = controller.status();
+            let has_failed =
+                matches!(state, DeploymentState::InvalidConfiguration | DeploymentState::SwitchoverFailed);
+            if has_failed || began.elapsed() > READY_TIMEOUT {
+                return Err(TestError::Untestable(format!(
+                    "the blue/green deployment is {state:?}: {details}"
+                )));
+            }
+            let is_reached = match stage {
+                SwitchoverStage::Prepared => state == DeploymentState::Available,
+                SwitchoverStage::Decided => is_decided,
+                SwitchoverStage::Completed => state == DeploymentState::SwitchoverCompleted,
+            };
+            Ok(is_reached.then_some(()))
+        })
     }
 }

@@ -21,6 +21,8 @@ pub(super) struct Fixture {
     /// The administrator's password.
     pub(super) password: String,
     pub(super) port: u16,
+    pub(super) check: ParameterValidator,
+    needs_binary_log: bool,
 }
 
 impl Fixture {
@@ -30,10 +32,13 @@ impl Fixture {
         if args.file.is_none() {
             manifest.spec.storage.nodes = 3;
         }
-        let source = manifest::validate_for_playground(manifest, origin).map_err(TestError::platform)?;
+        let mut source = manifest::validate_for_playground(manifest, origin).map_err(TestError::platform)?;
         manifest::check_parameters(&source, check).map_err(TestError::platform)?;
         for (_, warning) in manifest::ignored_fields(&source.manifest.spec) {
             print_notice(&format!("Warning: {warning}."));
+        }
+        if source.cluster.replication.take().is_some() {
+            print_notice("Warning: spec.replication has no effect in a test.");
         }
         let mut setup = SqlSetup::default().resolve(&source).map_err(TestError::platform)?;
         for (number, path) in (1..).zip(&args.init) {
@@ -45,7 +50,15 @@ impl Fixture {
         if let Some(user) = args.user.as_ref().filter(|user| !setup.passwords.contains_key(*user)) {
             return Err(TestError::Untestable(format!("the manifest's spec.users does not list {user}")));
         }
-        Ok(Self { source, setup, password: random_password().map_err(TestError::platform)?, port: args.port })
+        let password = random_password().map_err(TestError::platform)?;
+        Ok(Self {
+            source,
+            setup,
+            password,
+            port: args.port,
+            check,
+            needs_binary_log: args.options.needs_binary_log(),
+        })
     }
 
     pub(super) fn mode(&self) -> ClusterMode {
@@ -58,7 +71,10 @@ impl Fixture {
         let spec = &mut manifest.spec;
         (spec.mode, spec.instances) = (mode, spec.instances.max(2));
         (spec.backup, spec.backtrack_window, spec.auto_pause, spec.bootstrap) = (None, None, None, None);
-        (spec.users, spec.databases) = (Vec::new(), Vec::new());
+        (spec.users, spec.databases, spec.replication) = (Vec::new(), Vec::new(), None);
+        if self.needs_binary_log && mode == ClusterMode::SingleMaster {
+            spec.parameters.insert("binlog_format".into(), IntOrString::Text("ROW".into()));
+        }
         // A cluster that starts from a snapshot would disable it.
         spec.parameters.entry("event_scheduler".into()).or_insert(IntOrString::Text("ON".into()));
         spec.parameters.insert(OPT_IN_PARAMETER.into(), IntOrString::Text("ON".into()));

@@ -138,6 +138,7 @@ impl Supervisor {
                 && one.running().is_some_and(|running| running.stop_reason.is_none())
         };
         !self.restoring
+            && !self.rename.is_active()
             && self.has_writer()
             && !self.setup.sql_setup.is_pending
             && self.setup.routes.borrow().stale_writer.is_none()

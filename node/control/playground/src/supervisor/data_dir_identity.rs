@@ -26,11 +26,14 @@ impl Supervisor {
         )
     }
 
-    /// Reads the password file, and schedules the next read.
+    /// Reads the password file and the registry, and schedules the next read.
     pub(super) fn poll_password_file(&mut self) {
         // Reap finished timers, which would otherwise pile up in an idle cluster.
         while self.tasks.try_join_next().is_some() {}
         self.reload_password();
+        if let Err(error) = self.follow_registry() {
+            tracing::warn!(error = crate::error_chain(&error), "cannot follow the registry of clusters");
+        }
         self.schedule_event(PASSWORD_INTERVAL, SupervisorEvent::PasswordDue);
     }
 

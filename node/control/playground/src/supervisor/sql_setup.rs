@@ -3,6 +3,7 @@
 use node_api::Role;
 
 use super::{Supervisor, SupervisorEvent};
+use crate::cluster_registry::ClusterRegistry;
 use crate::sql_setup::{SetupError, SqlSetup};
 use crate::status::StatusReport;
 use crate::{PlaygroundError, error_chain};
@@ -20,8 +21,13 @@ impl Supervisor {
         let (address, login, events) = (writer.address, report.credentials.clone(), self.events.clone());
         let (setup, spec) = (self.setup.sql_setup.clone(), self.setup.cluster.setup.clone());
         self.has_started_sql_setup = true;
+        let registry = ClusterRegistry::read(&self.setup.layout).unwrap_or_default();
+        let apply = match registry.is_in_deployment(&self.setup.layout.registry_key()) {
+            true => SqlSetup::apply_in_deployment,
+            false => SqlSetup::apply,
+        };
         self.tasks.spawn_blocking(move || {
-            let _ = events.send(SupervisorEvent::SqlSetupFinished(setup.apply(&spec, address, &login)));
+            let _ = events.send(SupervisorEvent::SqlSetupFinished(apply(setup, &spec, address, &login)));
         });
     }
 

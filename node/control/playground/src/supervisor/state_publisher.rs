@@ -99,7 +99,7 @@ impl Supervisor {
             self.announced = true;
             info!(seconds = self.started.elapsed().as_secs_f64(), "the cluster is ready");
             if self.progress.take().is_some() {
-                crate::up::print_ready_message(report, self.setup.layout.root(), self.started.elapsed());
+                crate::up::print_ready_message(report, &self.setup.layout, self.started.elapsed());
             }
         }
         for reply_to in std::mem::take(&mut self.waiting_for_ready) {
@@ -141,6 +141,7 @@ impl Supervisor {
             archive: self.archiver.as_ref().map(ArchiverProcess::report),
             ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
             table_warnings: self.table_warnings(),
+            replication: None,
             targets: (mode == ClusterMode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
         };
         report.custom_endpoints.extend(
@@ -162,6 +163,9 @@ impl Supervisor {
                     let (EndpointAddress { host, port }, http) =
                         (address(&node_process.client_address), node_process.http_port);
                     let (zone, tier) = (node_process.zone(), node_process.tier);
+                    if is_writer {
+                        report.replication = node_process.replication().cloned();
+                    }
                     let instance = InstanceReport { name, role, state, host, port, http, pid, zone, tier };
                     report.instances.push(instance);
                     report.ineffective_parameters.extend(node_process.ineffective_parameters());
@@ -201,10 +205,10 @@ impl Supervisor {
     }
 
     /// Returns the endpoints' DNS names and addresses, in display order.
-    fn host_entries(&self) -> Vec<HostEntry> {
-        let ClusterSetup { args, cluster, endpoints, processes, .. } = &self.setup;
+    pub(super) fn host_entries(&self) -> Vec<HostEntry> {
+        let ClusterSetup { args, identity, endpoints, processes, .. } = &self.setup;
         let Some(domain) = &args.domain else { return Vec::new() };
-        let endpoints = endpoints.iter().zip(domain.cluster_endpoint_names(&cluster.name));
+        let endpoints = endpoints.iter().zip(domain.cluster_endpoint_names(&identity.name()));
         let instances = processes.iter().filter(|node_process| node_process.component == Component::Instance);
         let instances = instances.map(|node_process| {
             (&node_process.client_address, domain.instance_endpoint_name(&node_process.name))
