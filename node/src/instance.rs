@@ -211,6 +211,7 @@ fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &Instanc
         storage_nodes: u8::try_from(volume.nodes_up).ok(),
         outdated_tables: report.outdated_tables as u64,
         table_warnings: report.table_warnings.clone(),
+        replication: report.replication.clone(),
         endpoint_waits: report.endpoint_delayed,
         ..identity.clone()
     })

@@ -46,6 +46,7 @@
 //! first. Field names are part of a release, both in JSON and in Rust (`crds` re-exports these types), so
 //! they never change.
 
+pub mod blue_green;
 #[cfg(feature = "client")]
 pub mod client;
 mod cluster_and_tls_modes;
@@ -55,6 +56,7 @@ mod fault;
 #[cfg(feature = "cli")]
 pub mod fault_command;
 mod raw_request;
+pub mod replication;
 mod requests;
 mod settings;
 mod status;

@@ -81,6 +81,9 @@ pub struct InstanceStatus {
     /// cannot be upgraded automatically. A long list is cut short.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub table_warnings: Vec<String>,
+    /// On a writer, the state of inbound replication, without the position and the lag. `None` if there is no source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication: Option<crate::replication::ReplicationStatus>,
     /// Whether the cluster endpoint must keep its current target for now, even if this instance is the
     /// writer. This simulates stale DNS after a failover (`spec.realism`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]

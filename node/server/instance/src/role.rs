@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use node_api::SettingsGeneration;
+use node_api::replication::{ReplicationState, ReplicationStatus};
 use node_core::ids::{Epoch, Incarnation, VersionVector};
 use node_core::quorum::{ClusterMode, Quorum};
 use node_engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig};
@@ -113,7 +114,7 @@ pub struct InstanceReport {
     pub volume: VolumeStatus,
     pub applied: VersionVector,
     pub connections: usize,
-    /// Seconds since the last client session ended, or 0 while one is open.
+    /// Seconds since the last client session ended, or 0 while one is open or the instance replicates.
     pub idle_seconds: u64,
     pub refuses_clients: bool,
     /// Whether this former writer refuses clients until the cluster endpoint has moved.
@@ -122,6 +123,7 @@ pub struct InstanceReport {
     pub outdated_tables: usize,
     /// On a writer, a message for each table that needs a user's repair.
     pub table_warnings: Vec<String>,
+    pub replication: Option<ReplicationStatus>,
     /// Whether the configured database exists, or the instance has stopped waiting for it.
     pub database_ready: bool,
     /// Whether the cluster endpoint must not route to this instance yet.
@@ -447,17 +449,21 @@ impl RunningInstance {
         stopping: bool,
     ) {
         let writes = volume.writer_slot.is_some();
+        let replication = server.and_then(MysqlServer::replication_status);
+        let is_replicating = replication.as_ref().is_some_and(|it| it.state != ReplicationState::Stopped);
+        let idle_time = server.filter(|_| !is_replicating).and_then(|one| one.activity().idle_time());
         let report = InstanceReport {
             incarnation: self.incarnation.0,
             listen: server.map(MysqlServer::local_addr),
             volume,
             applied: self.engine.applied(),
             connections: server.map_or(0, MysqlServer::connections),
-            idle_seconds: server.and_then(|one| one.activity().idle_time()).map_or(0, |idle| idle.as_secs()),
+            idle_seconds: idle_time.map_or(0, |idle| idle.as_secs()),
             refuses_clients: server.is_some_and(|one| one.activity().refuses_clients()),
             is_demoted: server.is_some_and(|one| one.activity().is_demoted()),
             outdated_tables: server.filter(|_| writes).map_or(0, MysqlServer::outdated_tables),
             table_warnings: server.filter(|_| writes).map(MysqlServer::table_warnings).unwrap_or_default(),
+            replication,
             database_ready: prepared,
             endpoint_delayed,
             stopping,

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use node_api::replication::ReplicationStatus;
 use node_coordination::cluster_locks::ClusterLockAgent;
 use node_core::ids::Incarnation;
 use node_core::quorum::ClusterMode;
@@ -19,7 +20,7 @@ use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
 use node_sql::ConflictDescription;
 use node_sql::EventScheduler;
 use node_sql::forward::WriteForwardingEndpoint;
-use node_sql::session::BinaryLogAgent;
+use node_sql::session::{BinaryLogAgent, ReplicationAgent};
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo, needs_restart};
@@ -66,6 +67,8 @@ pub enum ServerError {
     Events(#[source] io::Error),
     #[error("cannot start the thread for the binary log")]
     BinaryLog(#[source] io::Error),
+    #[error("cannot start the thread for replication")]
+    Replication(#[source] io::Error),
     #[error("cannot start the thread for cluster locks")]
     ClusterLocks(#[source] io::Error),
     #[error("cannot set up TLS for client connections")]
@@ -107,6 +110,7 @@ pub(crate) struct MysqlServer {
     lower_case_names: Option<bool>,
     events: Mutex<Option<EventScheduler>>,
     log_agent: Mutex<Option<BinaryLogAgent>>,
+    replication_agent: Mutex<Option<ReplicationAgent>>,
     /// Present in multi-master mode.
     lock_agent: Mutex<Option<ClusterLockAgent>>,
     /// Present in multi-master mode.
@@ -179,6 +183,7 @@ pub(crate) fn start(
         ..ServerOptions::default()
     };
     let host = Arc::new(InstanceSqlHost {
+        cluster: config.cluster.clone(),
         server_id: config.name.clone(),
         multi_master,
         incarnation,
@@ -203,6 +208,8 @@ pub(crate) fn start(
     let events = EventScheduler::start(backend.sessions.clone()).map_err(ServerError::Events)?;
     let log_agent =
         Mutex::new(Some(BinaryLogAgent::start(backend.sessions.clone()).map_err(ServerError::BinaryLog)?));
+    let replication_agent =
+        ReplicationAgent::start(backend.sessions.clone()).map_err(ServerError::Replication)?;
     let (database, events) = (config.database.clone(), Mutex::new(Some(events)));
     let (forwarding, storage) = (host.forwarding.clone(), config.storage.clone());
     let lock_server = engine.lock_server.get().cloned();
@@ -214,6 +221,7 @@ pub(crate) fn start(
         lower_case_names,
         events,
         log_agent,
+        replication_agent: Mutex::new(Some(replication_agent)),
         lock_agent,
         lock_server,
         forwarding,
@@ -266,6 +274,9 @@ impl MysqlServer {
     }
     pub(crate) fn table_warnings(&self) -> Vec<String> {
         self.backend.sessions.table_warnings()
+    }
+    pub(crate) fn replication_status(&self) -> Option<ReplicationStatus> {
+        self.backend.sessions.replication_status()
     }
     /// Updates the server's role. Call this whenever the instance becomes a writer or a replica.
     pub(crate) fn set_writer(&self, writer: bool) {
@@ -393,6 +404,7 @@ impl MysqlServer {
         let begin = Instant::now();
         drop(self.events.lock().take());
         drop(self.log_agent.lock().take());
+        drop(self.replication_agent.lock().take());
         let in_time = self.server.shutdown(grace);
         drop(self.lock_agent.lock().take());
         tracing::info!(

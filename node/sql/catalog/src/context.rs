@@ -77,6 +77,10 @@ pub struct ReplicaHostStatus {
 
 /// Services that the server process provides to SQL sessions. All methods may be called from any thread.
 pub trait SessionHost: ClusterHost {
+    /// Returns the name in the `--cluster` option.
+    fn cluster_name(&self) -> &str {
+        ""
+    }
     /// Returns whether the cluster is in multi-master mode.
     fn multi_master(&self) -> bool;
     /// Waits for this instance's commits with an unknown outcome. Call this after acquiring a lock that one of
@@ -420,11 +424,7 @@ impl SessionState {
     /// Adds the warnings produced while parsing and planning a statement.
     pub fn add_warnings(&mut self, warnings: &[SqlError]) {
         for warning in warnings {
-            // Error 3084 reports a setting that is already in effect, so it is only a note.
-            self.add_condition(
-                if warning.code == 3084 { WarningLevel::Note } else { WarningLevel::Warning },
-                warning,
-            );
+            self.add_condition(WarningLevel::Warning, warning);
         }
     }
     /// Records an error as a condition at the given level, preserving its SQLSTATE.

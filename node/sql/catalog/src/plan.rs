@@ -237,6 +237,7 @@ pub enum Statement {
     Instrumentation(InstrumentationChange),
     /// UPDATE of `mysql.rds_configuration`. The query returns the new value, or no row.
     SetRdsConfiguration(Query),
+    Replication(node_sql_parser::ast::ReplicationRequest<Query>),
     /// ANALYZE TABLE … UPDATE HISTOGRAM and DROP HISTOGRAM.
     Histograms(HistogramUpdate),
     /// CHECKSUM TABLE.

@@ -180,6 +180,13 @@ impl GlobalVariables {
         let linked = linked_variable_assignment(name, &value);
         [(name, value)].into_iter().chain(linked).for_each(|(name, value)| self.put(name, value));
     }
+    /// Sets `@@read_only` on a writer that a blue/green deployment keeps from accepting writes.
+    pub fn show_fence(&self, is_fenced: bool) {
+        let read_only = Value::from(is_fenced || self.value("innodb_read_only") == Value::Int(1));
+        if self.value("read_only") != read_only {
+            self.put("read_only", read_only);
+        }
+    }
     /// Sets `@@innodb_read_only` and `@@read_only`.
     pub fn set_read_only(&self, read_only: bool) {
         for name in ["innodb_read_only", "read_only"] {

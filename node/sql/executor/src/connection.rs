@@ -103,6 +103,10 @@ pub(crate) struct QueryEngine {
     metadata_locks: RefCell<MetadataLockSet>,
     /// Set whenever a statement uses a table other than a system table.
     pub(crate) has_used_table: Cell<bool>,
+    /// Whether the open transaction has used a table that is not temporary in a statement that writes.
+    pub(crate) has_permanent_writes: Cell<bool>,
+    /// The catalog version at which the cluster last accepted this session's writes.
+    pub(crate) unfenced_at: Cell<Option<u64>>,
     _lock_owner: LockOwnerRegistration,
 }
 
@@ -130,6 +134,8 @@ impl QueryEngine {
             _lock_owner: lock_owner,
             metadata_locks: holds,
             has_used_table: Cell::new(false),
+            has_permanent_writes: Cell::new(false),
+            unfenced_at: Cell::new(None),
             connection,
             slot,
             context,

@@ -4,6 +4,7 @@
 mod consecutive_ids;
 mod insert;
 mod load_data;
+mod replicated_rows;
 mod update;
 
 use std::borrow::Cow;
@@ -238,6 +239,10 @@ impl<'a> DmlExecutor<'a> {
             let text =
                 "Temporary tables cannot be accessed inside XA transactions when xa_detach_on_prepare=ON";
             return Err(SqlError::new(4091, text));
+        }
+        if table.temporary.is_none() {
+            self.engine.check_not_fenced()?;
+            self.engine.has_permanent_writes.set(true);
         }
         self.engine.lock_table(table, MetadataLockMode::Write)?;
         self.store.reset_auto_increment_if_altered(table.id, table.auto_increment_resets);

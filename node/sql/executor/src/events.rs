@@ -17,17 +17,17 @@ use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::programs::EventStatus;
 use node_store_api::keys::index_prefix;
-use node_store_api::row_store::{Key, LockWait, ReadMode, RowStore, TxnOptions};
-use node_tables::catalog_rows::{decode, encode, event_key};
+use node_store_api::row_store::{Key, LockWait, ReadMode, RowStore, StoreTxn, TxnOptions};
+use node_tables::catalog_rows::{all_events_range, decode, encode, event_key, scan_all};
 
 use crate::binary_log::log_expired_event;
 use crate::session::{Session, SessionInterrupt, SessionManager};
 
 /// Maximum number of events that run concurrently.
 const RUNNING_MAX: usize = 64;
-/// Id of the internal table that records the last run of each event. It is separate from the catalog, so that
-/// running an event does not invalidate cached query plans.
-const EVENT_RUNS_TABLE_ID: u32 = 1;
+/// Id of the internal table whose index 0 records the last run of each event. It is separate from the catalog, so
+/// that running an event does not invalidate cached query plans.
+pub(crate) const EVENT_RUNS_TABLE_ID: u32 = 1;
 
 /// Returns the key of the row that records an event's last run.
 pub(crate) fn last_run_key(database: &str, name: &str) -> Key {
@@ -41,6 +41,17 @@ pub(crate) fn last_run_key(database: &str, name: &str) -> Key {
 /// Decodes a last-run row as seconds since the Unix epoch.
 pub(crate) fn decode_last_run(row: &[u8]) -> Option<i64> {
     row.try_into().ok().map(i64::from_be_bytes)
+}
+
+/// Records that the runs which were due until the Unix time `end` have happened, on another cluster.
+pub(crate) fn skip_runs_until(txn: &mut dyn StoreTxn, end: i64) -> SqlResult<()> {
+    for (_, row) in scan_all(txn, &all_events_range(), ReadMode::Latest)? {
+        let event: EventDef = decode(&row)?;
+        if let Some(due) = event.due_time(end).filter(|_| event.status == EventStatus::Enabled) {
+            txn.put(last_run_key(&event.database, &event.name), Bytes::copy_from_slice(&due.to_be_bytes()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Tries to claim the event's run at time `due`, and returns whether this instance should execute it. An

@@ -22,6 +22,7 @@ mod help;
 pub mod information_schema;
 mod innodb_limits;
 mod interpreter;
+mod replication;
 mod row_expressions;
 mod rows;
 mod schema;

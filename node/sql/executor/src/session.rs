@@ -5,6 +5,7 @@
 //! is retried a few times (`borealis_autocommit_retries`). Explicit transactions are never retried.
 
 mod alter_system;
+mod applier;
 mod background_tasks;
 mod binary_log;
 mod binary_log_agent;
@@ -35,6 +36,9 @@ mod plan_cache;
 pub(crate) mod prepared_statement;
 mod privileges;
 mod promotion_cleanup;
+mod replicated_statements;
+mod replication_agent;
+mod replication_commands;
 mod settings;
 mod statement_lifecycle;
 mod statistics;
@@ -77,6 +81,7 @@ use rusqlite::InterruptHandle;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::{BindValues, QueryEngine, translate_in_session};
+use crate::replication::records::Progress;
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
 use crate::session::prepared_statement::PreparedStatement;
@@ -88,6 +93,7 @@ pub use forward::ForwardedStatementHandler;
 use locks::ExplicitLocks;
 pub use manager::SessionManager;
 use plan_cache::{CachedPlan, PlanCache, PlanCacheDependencies};
+pub use replication_agent::ReplicationAgent;
 use store::SessionStore;
 
 /// The status reported to the client when a statement completes.
@@ -186,6 +192,8 @@ pub struct Session {
     plans: PlanCache,
     /// The text of the DDL statement that is about to run.
     ddl_text: String,
+    /// While the applier runs a statement of its source, the progress after that statement.
+    source_progress: Option<Progress>,
     prepared: HashMap<u64, Arc<PreparedStatement>>,
     named: HashMap<String, Arc<PreparedStatement>>,
     /// Tables opened with HANDLER, by alias.
@@ -603,8 +611,13 @@ impl Session {
     }
 
     fn commit_in_store(&mut self, writes: bool) -> SqlResult<()> {
-        let changing = if writes { self.acquire_global_write_lock().map(Some) } else { Ok(None) };
-        let _changing = changing.map_err(|error| self.abort_statement(error))?;
+        let changing = if writes { self.acquire_commit_lock().map(Some) } else { Ok(None) };
+        let _changing = changing.map_err(|error| {
+            if error == SqlError::fenced() {
+                self.reset_transaction();
+            }
+            self.abort_statement(error)
+        })?;
         let txn = self.slot.lock().txn.take();
         let result = match txn {
             Some(txn) if writes => self.engine.commit(txn).map(|()| self.record_commit_for_user()),
@@ -627,6 +640,7 @@ impl Session {
         }
         drop(txn);
         self.engine.release_metadata_locks();
+        self.engine.has_permanent_writes.set(false);
         self.transaction.end();
         self.faults.writes.clear();
         self.faults.has_unobserved_writes = false;

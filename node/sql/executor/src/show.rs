@@ -106,7 +106,9 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             ColumnMeta::expression("Query", ColumnType::varchar(300)),
         ],
         Show::BinaryLog(show) => show.columns().split(' ').map(column_from_notation).collect(),
-        Show::Empty(names, _) => names.split_whitespace().map(column_from_notation).collect(),
+        Show::Empty(names, _) | Show::ReplicaStatus(names) => {
+            names.split_whitespace().map(column_from_notation).collect()
+        }
         Show::Rows { columns: names, .. } => varchar_columns(names),
     }
 }
@@ -209,7 +211,7 @@ pub(crate) fn run(
             crate::help::search_help(topic).1.into_iter().map(row).collect()
         }
         Show::BinaryLog(_) => return Err(SqlError::internal("only a session can read the binary log")),
-        Show::Empty(..) => Vec::new(),
+        Show::Empty(..) | Show::ReplicaStatus(_) => Vec::new(),
         Show::Rows { rows, .. } | Show::Maintenance { rows, .. } => {
             if let Show::Maintenance { analyzed, .. } = show {
                 analyzed.iter().for_each(|table| ctx.instance.statistics.analyze(*table));

@@ -6,8 +6,8 @@ use node_sql_catalog::plan::{
 };
 use node_sql_parser::ast::{
     AccountChange, AlterAction, AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, LockStatement,
-    QualifiedName, Query as AstQuery, QueryBody, RoleSelection, Select, SelectListItem, SetAssignment, Show,
-    Statement as Ast, VariablePrefix,
+    QualifiedName, Query as AstQuery, QueryBody, ReplicationRequest, RoleSelection, Select, SelectListItem,
+    SetAssignment, Show, Statement as Ast, VariablePrefix,
 };
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{
@@ -85,6 +85,14 @@ impl Binder<'_> {
             }
             Ast::Show(show) => self.bind_show(show)?,
             Ast::Prepare(name, text) => Statement::Prepare { name, text: self.plan_value_query(&text)? },
+            Ast::Replication(request) => Statement::Replication(match request {
+                ReplicationRequest::Start => ReplicationRequest::Start,
+                ReplicationRequest::Stop => ReplicationRequest::Stop,
+                ReplicationRequest::Reset => ReplicationRequest::Reset,
+                ReplicationRequest::Json(command) => {
+                    ReplicationRequest::Json(self.plan_value_query(&command)?)
+                }
+            }),
             Ast::Kill { connection, id } => Statement::Kill { connection, id: self.plan_value_query(&id)? },
             Ast::PurgeLogsBefore(time) => {
                 BinaryLogChange::PurgeBefore(self.plan_value_query(&time)?.into()).into_purge()

@@ -115,9 +115,6 @@ impl DeprecationScanner<'_> {
             let shown = format!("'SHOW {}'", self.text[word.start..word.end].to_uppercase());
             self.warn_use_instead(&shown, "Performance Schema");
         }
-        if self.is_any_word(0, &["STOP"]) && (of_slave || self.is_any_word(1, &["REPLICA"])) {
-            self.warn(3084, "Replication thread(s) for channel '' are already stopped.");
-        }
     }
     fn warn_national_charset(&mut self) {
         self.warn(3720, "NATIONAL/NCHAR/NVARCHAR implies the character set UTF8MB3, which will be replaced by UTF8MB4 in a future release. Please consider using CHAR(x) CHARACTER SET UTF8MB4 in order to be unambiguous.");

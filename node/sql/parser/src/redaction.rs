@@ -16,6 +16,13 @@ const NON_PASSWORD_BY_KEYWORDS: [&str; 7] =
 /// A string literal that begins with one of these words may be all or part of a statement for PREPARE, so it
 /// is searched for passwords too.
 const STATEMENT_STARTS: [&str; 7] = ["CREATE", "ALTER", "GRANT", "SET", "CHANGE", "START", "IDENTIFIED"];
+/// The procedures that have a password among their arguments.
+const SOURCE_PROCEDURES: [&str; 4] = [
+    "RDS_SET_EXTERNAL_MASTER",
+    "RDS_SET_EXTERNAL_MASTER_WITH_AUTO_POSITION",
+    "RDS_SET_EXTERNAL_SOURCE",
+    "RDS_SET_EXTERNAL_SOURCE_WITH_AUTO_POSITION",
+];
 /// The maximum depth to which strings nested in strings are examined. Deeper strings are redacted.
 const MAX_STRING_NESTING: usize = 4;
 
@@ -41,6 +48,7 @@ fn may_have_password(sql: &str) -> bool {
     bytes.iter().enumerate().any(|(at, byte)| match byte | 0x20 {
         b'i' => has(at, b"identif"),
         b'p' => has(at, b"password"),
+        b'r' => has(at, b"replication") || has(at, b"rds_set_external"),
         b'b' => has(at, b"by'") || has(at, b"by '") || has(at, b"by \""),
         _ => false,
     })
@@ -109,6 +117,8 @@ fn first_password_offset(all: &[Token], unreadable: bool) -> Option<usize> {
             continue;
         } else if is(at, &["IDENTIFIED"]) && !is(at + 1, &["WITH"])
             || is(at, &["MASTER_PASSWORD", "SOURCE_PASSWORD"])
+            || is(at, &["REPLICATION"]) && after("SYSTEM")
+            || is(at, &SOURCE_PROCEDURES) && *token(at + 1) == TokenKind::Op("(")
             || is(at, &["PASSWORD"])
                 && (after("SET") || is_text(at + 1) || *token(at + 1) == TokenKind::Op("="))
         {
@@ -143,6 +153,11 @@ mod tests {
             ("SELECT 1; SET PASSWORD FOR a = 'pw'; DO 2", "SELECT 1; SET PASSWORD <secret>"),
             ("CHANGE MASTER TO MASTER_PASSWORD = 'pw'", "CHANGE MASTER TO MASTER_PASSWORD <secret>"),
             ("START REPLICA USER = 'a' PASSWORD = 'pw'", "START REPLICA USER = 'a' PASSWORD <secret>"),
+            (
+                "CALL mysql.rds_set_external_source('h', 1, 'u', 'pw')",
+                "CALL mysql.rds_set_external_source <secret>",
+            ),
+            ("ALTER SYSTEM REPLICATION x'7077'", "ALTER SYSTEM REPLICATION <secret>"),
             ("PREPARE s FROM 'SET PASSWORD = ''pw'''", "PREPARE s FROM <secret>"),
             ("PREPARE s FROM 'ALTER USER a IDENTIFIED BY ''pw", "PREPARE s FROM <secret>"),
             (

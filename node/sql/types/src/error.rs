@@ -33,6 +33,8 @@ pub enum ErrorTransactionEffect {
     TransactionRolledBack,
     /// The transaction has ended, but whether it committed is unknown.
     OutcomeUnknown,
+    /// A blue/green deployment has refused a write. The instance is still the writer, so it keeps the connection.
+    Fenced,
     /// The statement should be retried. The client sees the error only if that is impossible.
     Retry(RetryReason),
 }
@@ -153,6 +155,10 @@ impl SqlError {
     pub fn is_read_only_server(&self) -> bool {
         *self == Self::read_only_server() || *self == Self::read_only_mode()
     }
+    /// Error 1290 from a writer that a blue/green deployment has made read-only.
+    pub fn fenced() -> Self {
+        Self { effect: ErrorTransactionEffect::Fenced, ..Self::read_only_server() }
+    }
     /// Not an error that a client receives: the server closes the connection without a reply.
     pub fn disconnect() -> Self {
         Self::new(0, "connection closed by the server")
@@ -220,6 +226,7 @@ impl SqlError {
         match self.effect {
             ErrorTransactionEffect::Retry(reason) => Some(reason),
             ErrorTransactionEffect::StatementRolledBack
+            | ErrorTransactionEffect::Fenced
             | ErrorTransactionEffect::TransactionRolledBack
             | ErrorTransactionEffect::OutcomeUnknown => None,
         }

@@ -52,11 +52,21 @@ modes! {
 }
 
 impl SqlMode {
-    /// Returns MySQL's bit mask, which has gaps where modes were removed.
+    /// The position of each mode in MySQL's bit mask, which has gaps where modes were removed.
+    const MYSQL_POSITIONS: [u8; 21] =
+        [0, 1, 2, 3, 5, 6, 7, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 29, 30, 31, 32];
+
     pub fn mysql_bits(self) -> u64 {
-        const POSITIONS: [u8; 21] =
-            [0, 1, 2, 3, 5, 6, 7, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 29, 30, 31, 32];
-        (0..).zip(POSITIONS).map(|(own, position)| u64::from(self.0 >> own & 1) << position).sum()
+        (0..).zip(Self::MYSQL_POSITIONS).map(|(own, position)| u64::from(self.0 >> own & 1) << position).sum()
+    }
+
+    pub fn from_mysql_bits(bits: u64) -> Self {
+        Self(
+            (0..)
+                .zip(Self::MYSQL_POSITIONS)
+                .map(|(own, position)| ((bits >> position & 1) as u32) << own)
+                .sum(),
+        )
     }
 
     pub fn with_version(self, version: EngineVersion) -> Self {

@@ -56,6 +56,7 @@ impl BinaryLog {
             }
             let mut head = Head::read(txn)?;
             head.lock(txn)?;
+            self.record_origin(txn, &head)?;
             // With a fifth byte in the counter, an earlier release cannot create a table.
             let counter = txn.lock(&next_table_id_key(), LockWait::UpTo(LOCK_WAIT))?;
             let next_id = counter.as_ref().and_then(|row| row.first_chunk().copied());
@@ -129,6 +130,7 @@ impl BinaryLog {
             return Ok(true);
         }
         head.lock(txn)?;
+        self.record_origin(txn, &head)?;
         let (entries, is_last) = head.read_outbox(txn)?;
         for entry in entries {
             head.remove_from_outbox(txn, &entry)?;

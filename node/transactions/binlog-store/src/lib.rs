@@ -10,6 +10,7 @@
 mod activation;
 mod catch_up;
 mod head;
+mod origin;
 mod reader;
 mod retention;
 mod sequencer;
@@ -27,6 +28,7 @@ use sha2::{Digest, Sha256};
 
 pub use activation::{LogSwitch, is_logging};
 pub use head::Head;
+pub use origin::{CloneOrigin, TransactionFingerprint};
 pub use reader::LogReader;
 pub use retention::PurgeLimit;
 

@@ -27,7 +27,8 @@ impl fmt::Display for SourceId {
 }
 
 /// For each source, sorted ranges of transaction numbers that neither overlap nor touch.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct GtidSet(BTreeMap<SourceId, Vec<Range<u64>>>);
 
 impl FromIterator<(SourceId, Range<u64>)> for GtidSet {
@@ -46,7 +47,30 @@ impl FromIterator<(SourceId, Range<u64>)> for GtidSet {
     }
 }
 
+impl From<GtidSet> for String {
+    fn from(set: GtidSet) -> String {
+        set.to_string()
+    }
+}
+
+impl TryFrom<String> for GtidSet {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        Self::parse(&text).ok_or("invalid GTID set")
+    }
+}
+
 impl GtidSet {
+    pub fn sources(&self) -> impl Iterator<Item = (SourceId, &[Range<u64>])> {
+        self.0.iter().map(|(source, ranges)| (*source, &ranges[..]))
+    }
+
+    pub fn insert(&mut self, source: SourceId, number: u64) {
+        let ranges = self.0.remove(&source).into_iter().flatten().chain(std::iter::once(number..number + 1));
+        self.0.append(&mut ranges.map(|range| (source, range)).collect::<Self>().0);
+    }
+
     /// Returns all transactions of a source that precede the number `end`.
     pub fn before(source: SourceId, end: u64) -> Self {
         Self::from_iter([(source, 1..end)])

@@ -35,6 +35,11 @@ const LOCALES: &str = "\
     es_CR es_DO es_EC es_GT es_HN es_MX es_NI es_PA es_PE es_PR es_PY es_SV es_US es_UY es_VE fr_BE fr_CA \
     fr_CH fr_LU it_IT nl_BE no_NO sv_FI zh_HK el_GR rm_CH";
 
+/// Returns the value of `lc_time_names` that has this number in an event, or an empty string.
+pub fn locale_name(number: u16) -> &'static str {
+    LOCALES.split(' ').nth(number.into()).unwrap_or_default()
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct QueryEvent {
     /// The statement in the character set of `client_collation`, apart from its binary strings.

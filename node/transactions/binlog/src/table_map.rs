@@ -143,6 +143,12 @@ fn length_bytes(max_bytes: usize) -> usize {
     max_bytes.max(1).ilog(256) as usize + 1
 }
 
+/// Returns the type and the metadata that a table map has for a column.
+pub fn column_layout(ty: &ColumnType) -> (u8, Vec<u8>) {
+    let mut metadata = Vec::new();
+    (type_and_metadata(ty, &mut metadata), metadata)
+}
+
 fn type_and_metadata(ty: &ColumnType, out: &mut Vec<u8>) -> u8 {
     use ColumnType as T;
     let capacity = max_bytes(ty).unwrap_or(0);

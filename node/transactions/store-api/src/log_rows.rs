@@ -9,6 +9,8 @@ pub const LOG_TABLE: u32 = 0xffff_fffd;
 /// The indexes of the hidden table.
 #[derive(Clone, Copy)]
 pub enum Index {
+    /// Has one row, which says where this volume was cloned from another one's log.
+    Origin = 2,
     /// Has only tombstones, each of which stands for the child rows with one value of a foreign key.
     References = 3,
     Pages = 4,

@@ -160,6 +160,16 @@ pub fn engine_version_key() -> Key {
     catalog_key(KIND_VOLUME_SETTINGS, &[b"engine"])
 }
 
+/// Returns the key of the row that holds the source of inbound replication, with its password.
+pub fn replication_source_key() -> Key {
+    catalog_key(KIND_VOLUME_SETTINGS, &[b"source"])
+}
+
+/// Returns the key of the row that holds the cluster's part in a blue/green deployment.
+pub fn deployment_key() -> Key {
+    catalog_key(KIND_VOLUME_SETTINGS, &[b"deployment"])
+}
+
 /// Returns the key of a stored procedure or function. Routine names are case-insensitive.
 pub fn routine_key(database: &str, name: &str, function: bool) -> Key {
     let kind = if function { KIND_FUNCTION } else { KIND_PROCEDURE };

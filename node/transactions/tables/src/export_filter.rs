@@ -15,6 +15,7 @@ use node_store_api::row_store::KeyRange;
 
 use crate::catalog_rows::{
     KeysPendingDeletion, all_tables_range, decode, forwarding_endpoint_key, pending_deletions_range,
+    replication_source_key,
 };
 use crate::definition::TableDef;
 use crate::encoding::strip_dropped_columns;
@@ -53,8 +54,9 @@ impl DroppedDataFilter {
         let id = u32::from_be_bytes([a, b, c, d]);
         if id == 0 {
             self.read_catalog(key, &value)?;
-            // Omit the row that holds the source cluster's write-forwarding secret.
-            return Ok((*key != forwarding_endpoint_key()[..]).then_some(value));
+            // Omit the write-forwarding secret, and the password for a replication source.
+            let is_secret = *key == forwarding_endpoint_key()[..] || *key == replication_source_key()[..];
+            return Ok((!is_secret).then_some(value));
         }
         let Some(index) = rest.first().map(|low| u32::from(u16::from_be_bytes([e, *low]))) else {
             return Ok(Some(value));

@@ -7,6 +7,7 @@
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
 //! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], [`DEAD_RANGES`] and the [`BINARY_LOG`] |
+//! | 6 | inbound [`REPLICATION`] and blue/green deployments |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -48,8 +49,10 @@ pub const DEAD_RANGES: u8 = 5;
 pub const COMPUTED_COLUMNS: u8 = 5;
 /// The format version that adds `node_binlog_store`.
 pub const BINARY_LOG: u8 = 5;
+/// The format version whose instances follow a replication source, and refuse writes during a switchover.
+pub const REPLICATION: u8 = 6;
 /// The highest format version that this build can read.
-pub const MAX_SUPPORTED: u8 = UNICODE_WEIGHTS;
+pub const MAX_SUPPORTED: u8 = REPLICATION;
 
 /// Fails if this build cannot read the format version.
 pub fn check_supported(version: u8) -> SqlResult<()> {

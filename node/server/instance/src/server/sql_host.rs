@@ -29,6 +29,7 @@ const INSTANCE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Implements the SQL layer's host interface from the connection registry and the volume's status.
 pub(super) struct InstanceSqlHost {
+    pub(super) cluster: String,
     pub(super) server_id: String,
     pub(super) multi_master: bool,
     pub(super) incarnation: Incarnation,
@@ -83,6 +84,9 @@ impl ClusterHost for InstanceSqlHost {
 }
 
 impl SessionHost for InstanceSqlHost {
+    fn cluster_name(&self) -> &str {
+        &self.cluster
+    }
     fn multi_master(&self) -> bool {
         self.multi_master
     }

@@ -43,6 +43,7 @@ impl UpgradeGuard {
     ) -> Self {
         let store = Arc::new(EngineStore::new(engine.clone(), volume.clone()));
         let host = InstanceSqlHost {
+            cluster: config.cluster.clone(),
             server_id: config.name.clone(),
             multi_master: config.mode == ClusterMode::MultiMaster,
             incarnation,

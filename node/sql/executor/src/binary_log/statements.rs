@@ -18,7 +18,7 @@ use node_sql_types::literals::quote_string;
 use node_sql_types::schema::TableName;
 use node_sql_types::schema::partitions::PartitionMethod;
 use node_store_api::keys::{ROW_INDEX, index_range, key_after};
-use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{database_key, table_key};
 use node_tables::definition::TableDef;
 use node_tables::encoding::decode_row;
@@ -31,6 +31,7 @@ use super::definition_change::DefinitionChange;
 use super::replica_limits::{check_charset_conversion, check_definition};
 use super::rows::log_copied_row;
 use crate::connection::QueryEngine;
+use crate::replication::records::Progress;
 use crate::virtual_columns::VirtualColumns;
 
 /// The number of rows that are read at a time to log a table.
@@ -53,15 +54,26 @@ pub(crate) struct LoggedDdl {
     pub(super) targets: Vec<TableName>,
     /// Set once the statement has rebuilt a table with rows.
     pub(crate) copied_rows: Option<CopiedRows>,
+    /// For a statement of a replication source, the progress that must commit with it.
+    source_progress: Option<Progress>,
 }
 
 impl LoggedDdl {
-    pub(crate) fn new(ddl: &Ddl, text: String, targets: Vec<TableName>) -> Self {
-        Self { ddl: ddl.clone(), text, targets, copied_rows: None }
+    pub(crate) fn new(
+        ddl: &Ddl,
+        text: String,
+        targets: Vec<TableName>,
+        source_progress: Option<Progress>,
+    ) -> Self {
+        Self { ddl: ddl.clone(), text, targets, copied_rows: None, source_progress }
     }
 
     /// Call this after the transaction's last write.
     pub(crate) fn log(&self, txn: &mut dyn StoreTxn, engine: &QueryEngine) -> SqlResult<()> {
+        if let Some(progress) = self.source_progress.as_ref().filter(|_| txn.has_writes()) {
+            let wait = LockWait::UpTo(engine.context.session.lock().variables.lock_wait_timeout());
+            progress.write(txn, wait)?;
+        }
         let Some(origin) = super::origin(&engine.context.session.lock()) else { return Ok(()) };
         if !txn.has_writes() || !is_logging(txn)? {
             return Ok(());

@@ -192,7 +192,7 @@ impl DmlExecutor<'_> {
         Ok(Some(new))
     }
 
-    fn store_updated_row(
+    pub(super) fn store_updated_row(
         &self,
         change: &RowUpdate<'_>,
         (key, old): (&Key, &[Value]),

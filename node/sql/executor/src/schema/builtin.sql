@@ -14,6 +14,38 @@ CREATE PROCEDURE mysql.rds_set_configuration(name VARCHAR(30), value INT) SQL SE
   UPDATE mysql.rds_configuration AS setting SET setting.value = value;
 END
 
+CREATE PROCEDURE mysql.rds_set_external_source(host_name VARCHAR(255), host_port INT, user_name VARCHAR(32), user_password TEXT,
+  log_file VARCHAR(512), log_position BIGINT, ssl_encryption INT) SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_OBJECT('set_source', JSON_OBJECT(
+  'connection', JSON_OBJECT('host', host_name, 'port', host_port, 'user', user_name, 'password', user_password,
+    'tls', IF(ssl_encryption = 0, 'Disabled', 'Required')),
+  'start', JSON_OBJECT('coordinates', JSON_OBJECT('file', log_file, 'position', log_position))))
+
+CREATE PROCEDURE mysql.rds_set_external_source_with_auto_position(host_name VARCHAR(255), host_port INT, user_name VARCHAR(32), user_password TEXT,
+  ssl_encryption INT) SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_OBJECT('set_source', JSON_OBJECT(
+  'connection', JSON_OBJECT('host', host_name, 'port', host_port, 'user', user_name, 'password', user_password,
+    'tls', IF(ssl_encryption = 0, 'Disabled', 'Required')),
+  'start', JSON_OBJECT('after_gtids', '')))
+
+CREATE PROCEDURE mysql.rds_reset_external_source() SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_QUOTE('reset')
+
+CREATE PROCEDURE mysql.rds_start_replication() SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_QUOTE('start')
+
+CREATE PROCEDURE mysql.rds_stop_replication() SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_QUOTE('stop')
+
+CREATE PROCEDURE mysql.rds_skip_repl_error() SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_QUOTE('skip_error')
+
+CREATE PROCEDURE mysql.rds_gtid_purged(gtid_set LONGTEXT) SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION JSON_OBJECT('set_applied_gtids', gtid_set)
+
+CREATE PROCEDURE mysql.rds_set_read_only(mode INT) SQL SECURITY DEFINER
+ALTER SYSTEM REPLICATION CONCAT('{"set_read_only": ', IF(mode = 0, 'false', 'true'), '}')
+
 CREATE PROCEDURE mysql.rds_rotate_slow_log() RENAME TABLE mysql.slow_log TO mysql.slow_log_backup
 
 CREATE PROCEDURE mysql.rds_rotate_general_log() RENAME TABLE mysql.general_log TO mysql.general_log_backup

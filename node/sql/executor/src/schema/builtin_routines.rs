@@ -9,7 +9,7 @@ use node_sql_types::accounts::AccountName;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::schema::programs::Routine;
 
-/// Aurora's procedures in `mysql` that fail with error 1235. Most need a binary log or an external source.
+/// Aurora's procedures in `mysql` that fail with error 1235.
 const UNSUPPORTED_PROCEDURES: &[&str] = &[
     "lambda_async",
     "rds_assign_gtids_to_anonymous_transactions",
@@ -20,31 +20,20 @@ const UNSUPPORTED_PROCEDURES: &[&str] = &[
     "rds_enable_gsh_collector",
     "rds_enable_gsh_rotation",
     "rds_enable_session_binlog",
-    "rds_gtid_purged",
     "rds_import_binlog_ssl_material",
     "rds_next_master_log",
     "rds_next_source_log",
     "rds_remove_binlog_ssl_material",
-    "rds_reset_external_master",
-    "rds_reset_external_source",
     "rds_rotate_global_status_history",
     "rds_set_binlog_source_ssl",
-    "rds_set_external_master",
-    "rds_set_external_master_with_auto_position",
-    "rds_set_external_source",
-    "rds_set_external_source_with_auto_position",
     "rds_set_gsh_collector",
     "rds_set_gsh_rotation",
     "rds_set_master_auto_position",
-    "rds_set_read_only",
     "rds_set_session_binlog_format",
     "rds_set_source_auto_position",
-    "rds_skip_repl_error",
     "rds_skip_transaction_with_gtid",
-    "rds_start_replication",
     "rds_start_replication_until",
     "rds_start_replication_until_gtid",
-    "rds_stop_replication",
 ];
 
 static ALL: LazyLock<Vec<Arc<CompiledRoutine>>> = LazyLock::new(|| {
@@ -64,9 +53,12 @@ static ALL: LazyLock<Vec<Arc<CompiledRoutine>>> = LazyLock::new(|| {
             compiled
         })
     };
-    texts
-        .map(|text| Arc::new(compile_builtin(text).unwrap_or_else(|error| panic!("{error}: {text}"))))
-        .collect()
+    let older_names = texts.clone().filter(|text| text.contains("_external_source"));
+    (texts
+        .map(str::to_owned)
+        .chain(older_names.map(|text| text.replace("_external_source", "_external_master"))))
+    .map(|text| Arc::new(compile_builtin(&text).unwrap_or_else(|error| panic!("{error}: {text}"))))
+    .collect()
 });
 
 pub(super) fn routine(database: &str, name: &str, function: bool) -> Option<Arc<CompiledRoutine>> {

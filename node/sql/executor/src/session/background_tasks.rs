@@ -2,12 +2,14 @@
 
 use std::sync::atomic::AtomicBool;
 
+use node_api::replication::ReplicationStatus;
 use node_locks::Mutex;
 
 use super::failed_ddl_cleanup::FailedDdlCleanup;
 use super::garbage_collector::GarbageCollector;
 use super::statistics::StatisticsUpdater;
 use super::{Session, SessionManager};
+use crate::replication::status::ApplierActivity;
 
 /// The state of an instance's background threads, which all of its sessions share.
 #[derive(Default)]
@@ -19,6 +21,8 @@ pub(super) struct BackgroundTasks {
     pub(super) applied_log_request: Mutex<Option<(u64, bool)>>,
     /// A message for each table that needs a user's repair.
     pub(super) table_warnings: Mutex<Vec<String>>,
+    pub(super) applier: Mutex<ApplierActivity>,
+    pub(super) replication_status: Mutex<Option<ReplicationStatus>>,
     pub(super) is_stopping: AtomicBool,
 }
 

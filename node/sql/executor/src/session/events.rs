@@ -13,7 +13,7 @@ use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::parse_interval;
 use node_sql_types::literals::quote_string;
-use node_sql_types::schema::programs::Schedule;
+use node_sql_types::schema::programs::{EventStatus, Schedule};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::parse_datetime;
 use node_store_api::row_store::RowStore;
@@ -21,6 +21,7 @@ use node_store_api::row_store::RowStore;
 use super::call::DiscardSink;
 use super::{ResultSink, Session, SessionManager};
 use crate::connection::BindValues;
+use crate::replication::deployment::Deployment;
 use crate::schema::SchemaView;
 
 /// The next connection id for an event session. Client connections have smaller ids.
@@ -30,7 +31,10 @@ impl SessionManager {
     /// Returns the row store and catalog for the scheduler, if events should run on this instance.
     pub(crate) fn scheduler_context(&self) -> Option<(Arc<dyn RowStore>, SchemaView)> {
         let on = self.instance.variables.get("event_scheduler").ok()?.display()? == "ON";
-        let runs = on && self.store.is_writable();
+        let is_suspended = |it: Deployment| it.follows_blue() || !it.accepts_writes();
+        let runs = on
+            && self.store.is_writable()
+            && !Deployment::load(&*self.store, &self.instance).ok()?.is_some_and(is_suspended);
         runs.then(|| (self.store.clone(), self.schema.catalog_view_for_login()))
     }
 
@@ -87,7 +91,14 @@ impl Session {
         let schedule =
             change.timing.as_ref().map(|timing| self.evaluate_schedule(timing, values)).transpose()?;
         let zone = self.context.session.lock().variables.get("time_zone")?.display().unwrap_or_default();
-        let event = Box::new(EventSpec { zone, schedule, ..change.event.clone() });
+        let mut event = Box::new(EventSpec { zone, schedule, ..change.event.clone() });
+        // The source runs its events and logs their changes. A green cluster runs them once it is promoted.
+        if self.source_progress.is_some()
+            && event.status.map_or(change.create.is_some(), |status| status == EventStatus::Enabled)
+            && !Deployment::load(&*self.store, &self.context.instance)?.is_some_and(|it| it.follows_blue())
+        {
+            event.status = Some(EventStatus::DisabledOnReplica);
+        }
         let ddl = match change.create {
             Some(if_not_exists) => Ddl::CreateEvent { event, if_not_exists },
             None => Ddl::AlterEvent(event),

@@ -128,6 +128,9 @@ impl Session {
                 return self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink);
             }
             Statement::SetRdsConfiguration(query) => return self.set_rds_configuration(query, values, sink),
+            Statement::Replication(request) => {
+                return self.execute_replication_request(request, values, sink);
+            }
             Statement::Unsupported(feature) => return Err(SqlError::unsupported(*feature)),
             Statement::SetRole(choice) => self.set_role(choice)?,
             Statement::GetDiagnostics(file_requested) => {
@@ -494,7 +497,10 @@ impl Session {
             return self.show(&result, sink);
         }
         let view = self.schema_view();
-        let (columns, rows) = crate::show::run(show, &view, &self.context)?;
+        let (columns, mut rows) = crate::show::run(show, &view, &self.context)?;
+        if let Show::ReplicaStatus(names) = show {
+            rows.extend(self.replica_status_row(names)?);
+        }
         sink.columns(&columns)?;
         self.context.session.lock().statement.rows_sent += rows.len() as u64;
         for row in rows {

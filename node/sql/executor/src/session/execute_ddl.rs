@@ -62,7 +62,10 @@ impl Session {
         if !is_local && !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let _holds = if temporary || is_local { None } else { Some(self.lock_ddl_targets(ddl)?) };
+        let holds = if temporary || is_local { None } else { Some(self.lock_ddl_targets(ddl)?) };
+        if holds.is_some() && (stored.is_none() || !matches!(ddl, Ddl::Alter { .. } | Ddl::Truncate(_))) {
+            self.engine.check_not_fenced()?;
+        }
         let replanned = if stored.is_none() { self.replan_outdated_alter(ddl)? } else { None };
         let ddl = replanned.as_ref().unwrap_or(ddl);
         let filling = match ddl {
@@ -73,7 +76,8 @@ impl Session {
         };
         let is_permanent = !temporary && (stored.is_none() || matches!(ddl, Ddl::CreateTableLike { .. }));
         let text = std::mem::take(&mut self.ddl_text);
-        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl)));
+        let mut logged =
+            is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), self.source_progress.clone()));
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };

@@ -447,6 +447,15 @@ impl Session {
         self.engine.acquire_explicit_locks(&[(MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::Write)])
     }
 
+    /// Takes the global write lock for a commit, and fails if a switchover has begun since the transaction's writes.
+    pub(super) fn acquire_commit_lock(&self) -> SqlResult<MetadataLockSet> {
+        let lock = self.acquire_global_write_lock()?;
+        if self.engine.has_permanent_writes.get() {
+            self.engine.check_not_fenced()?;
+        }
+        Ok(lock)
+    }
+
     /// Rejects writes to non-temporary tables: 1792 in a READ ONLY transaction, and 1223 under this session's
     /// own FLUSH TABLES WITH READ LOCK.
     pub(super) fn check_writes_allowed(&self, statement: &Statement) -> SqlResult<()> {

@@ -115,8 +115,10 @@ impl Session {
 
     fn prepare_xa_branch(&mut self, xid: &Xid) -> SqlResult<()> {
         let options = self.txn_options();
-        let txn = self.slot.lock().txn.take().unwrap_or_else(|| self.store.begin(options));
-        let prepared = txn.prepare(&xid.to_bytes()).map_err(SqlError::from);
+        let prepared = self.acquire_commit_lock().and_then(|_lock| {
+            let txn = self.slot.lock().txn.take().unwrap_or_else(|| self.store.begin(options));
+            Ok(txn.prepare(&xid.to_bytes())?)
+        });
         self.detach_xa_branch();
         self.reset_transaction();
         prepared.map_err(to_xa_error)
@@ -131,6 +133,9 @@ impl Session {
         }
         if !self.store.is_writable() {
             return Err(SqlError::read_only_server());
+        }
+        if commit {
+            self.engine.check_not_fenced()?;
         }
         let options = TxnOptions { read_only: false, ..self.txn_options() };
         match self.store.finish_prepared(&xid.to_bytes(), commit, options)? {

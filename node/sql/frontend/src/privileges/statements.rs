@@ -8,8 +8,8 @@
 
 use node_sql_catalog::plan::{BinaryLogChange, Ddl, SetItem, Statement};
 use node_sql_parser::ast::{
-    AlterAction, AlterItem, EventSpec, HandlerStatement, LockStatement, PartitionChange, QualifiedName, Show,
-    ShowBinaryLog, ShowKind, Statement as Ast, Transaction, XaStatement,
+    AlterAction, AlterItem, EventSpec, HandlerStatement, LockStatement, PartitionChange, QualifiedName,
+    ReplicationRequest, Show, ShowBinaryLog, ShowKind, Statement as Ast, Transaction, XaStatement,
 };
 use node_sql_parser::identifiers::canonical_database;
 use node_sql_types::accounts::{AccountName, Privileges};
@@ -60,6 +60,10 @@ impl Binder<'_> {
             // For KILL, the session checks who owns the target connection, once the connection ID has been
             // evaluated.
             Ast::Kill { .. } => Ok(()),
+            Ast::Replication(ReplicationRequest::Reset) => principal()?.require_global(Privileges::RELOAD),
+            Ast::Replication(_) => {
+                principal()?.require_global(Privileges::SUPER.union(Privileges::REPLICATION_SLAVE_ADMIN))
+            }
             Ast::PurgeLogsBefore(_) => principal()?.require_global(BinaryLogChange::PURGE_PRIVILEGES),
             // Only the binder can tell system variables from local variables; see `authorize_resolved`.
             Ast::Set(_) => Ok(()),
@@ -231,6 +235,7 @@ impl Binder<'_> {
             | Statement::Kill { .. }
             | Statement::Instrumentation(_)
             | Statement::SetRdsConfiguration(_)
+            | Statement::Replication(_)
             | Statement::Histograms(_)
             | Statement::Checksum(_)
             | Statement::GetDiagnostics(_) => missing_privilege_check_error(),
@@ -383,7 +388,7 @@ impl Binder<'_> {
             Show::BinaryLog(ShowBinaryLog::Events { .. }) => {
                 principal.require_global(Privileges::REPLICATION_SLAVE)
             }
-            Show::BinaryLog(_) => {
+            Show::BinaryLog(_) | Show::ReplicaStatus(_) => {
                 principal.require_global(Privileges::SUPER.union(Privileges::REPLICATION_CLIENT))
             }
             Show::Empty(_, any) => principal.require_global(*any),

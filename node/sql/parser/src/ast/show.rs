@@ -67,6 +67,8 @@ pub enum Show {
     Help(String),
     Profiles,
     BinaryLog(ShowBinaryLog),
+    /// SHOW REPLICA STATUS, with the names of its columns as in `Empty`.
+    ReplicaStatus(&'static str),
     /// A SHOW statement that always returns no rows. Holds the result's column names, separated by spaces,
     /// and the privileges that allow the statement (any one is enough).
     Empty(&'static str, Privileges),

@@ -346,6 +346,7 @@ pub enum Statement {
         id: Expr,
     },
     PurgeLogsBefore(Expr),
+    Replication(ReplicationRequest<Expr>),
     AlterTable(QualifiedName, Vec<AlterItem>),
     /// CREATE INDEX and DROP INDEX.
     ChangeIndex(QualifiedName, Vec<AlterItem>),
@@ -472,4 +473,13 @@ pub struct EventSpec {
     pub status: Option<EventStatus>,
     pub comment: Option<String>,
     pub body: Option<String>,
+}
+
+/// START, STOP or RESET REPLICA, or `ALTER SYSTEM REPLICATION` with a command in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ReplicationRequest<E> {
+    Start,
+    Stop,
+    Reset,
+    Json(E),
 }

@@ -39,8 +39,12 @@ fn has_misplaced_partition_clause(items: &[AlterItem]) -> bool {
     })
 }
 
+use crate::ast::ReplicationRequest;
 impl Parser<'_> {
     pub(crate) fn parse_alter(&mut self) -> SqlResult<Statement> {
+        if self.skip_word("SYSTEM REPLICATION") {
+            return Ok(Statement::Replication(ReplicationRequest::Json(self.parse_expr()?)));
+        }
         if self.skip_word("SYSTEM") {
             return Ok(Command::InjectFault(self.parse_fault_injection()?).into());
         }

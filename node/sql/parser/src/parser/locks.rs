@@ -95,7 +95,7 @@ impl Parser<'_> {
         Ok(Statement::Restricted { required, statement: Box::new(Command::Locking(lock).into()) })
     }
 
-    /// Parses the rest of RESET or PURGE. There is no inbound replication or persisted variable to reset.
+    /// Parses the rest of RESET or PURGE. There is no persisted variable to reset.
     pub(super) fn parse_reset_or_purge(&mut self, word: &str) -> SqlResult<Statement> {
         if word == "PURGE" {
             self.expect_any_keyword(&["BINARY", "MASTER"])?;
@@ -114,14 +114,7 @@ impl Parser<'_> {
             }
             Vec::new()
         } else {
-            self.expect_any_keyword(&[
-                "BINARY LOGS AND GTIDS",
-                "MASTER",
-                "REPLICA ALL",
-                "REPLICA",
-                "SLAVE ALL",
-                "SLAVE",
-            ])?;
+            self.expect_any_keyword(&["BINARY LOGS AND GTIDS", "MASTER"])?;
             vec![Privileges::RELOAD]
         };
         Ok(Command::Flush { required_privileges: required, clears_login_cache: false, binary_log }.into())

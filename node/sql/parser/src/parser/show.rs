@@ -92,8 +92,7 @@ impl Parser<'_> {
         let query = |sql: &str, like| ShowKind::Query(sql.to_owned(), like);
         let empty = |columns, required| ShowKind::Computed(Show::Empty(columns, required));
         let log = |show| ShowKind::Computed(Show::BinaryLog(show));
-        let (client, replica) =
-            (Privileges::SUPER.union(Privileges::REPLICATION_CLIENT), Privileges::REPLICATION_SLAVE);
+        let replica = Privileges::REPLICATION_SLAVE;
         self.skip_word("EXTENDED");
         let full = self.skip_word("FULL");
         let global = self.skip_any_keyword(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
@@ -126,7 +125,11 @@ impl Parser<'_> {
             "MASTER" if self.skip_word("STATUS") => log(ShowBinaryLog::Status),
             "BINARY" if self.is_8_4() && self.skip_word("LOG STATUS") => log(ShowBinaryLog::Status),
             kind @ ("SLAVE" | "REPLICA") if self.skip_word("STATUS") => {
-                empty(if kind == "SLAVE" { SLAVE_STATUS } else { REPLICA_STATUS }, client)
+                ShowKind::Computed(Show::ReplicaStatus(if kind == "SLAVE" {
+                    SLAVE_STATUS
+                } else {
+                    REPLICA_STATUS
+                }))
             }
             "REPLICAS" => empty("Server_Id# Host Port# Source_Id# Replica_UUID", replica),
             "SLAVE" if self.skip_word("HOSTS") => {

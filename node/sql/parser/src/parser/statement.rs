@@ -10,6 +10,7 @@ use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
 use super::expression::NILADIC_FUNCTIONS;
+use crate::ast::ReplicationRequest;
 use crate::ast::{
     CollationSpec, Command, DdlCommand, DiagnosticItem, ExplainFormat, Expr, IntoTarget, MAX_XID_PART_BYTES,
     SetAssignment, Show, ShowKind, ShowStatement, Statement, Transaction, VariablePrefix, VariableScope,
@@ -52,7 +53,7 @@ const UNSUPPORTED_ADMIN_STATEMENTS: &[(&str, &[&str])] = &[
     ("LOAD", &["INDEX"]),
     ("RESTART", &[]),
     ("SHUTDOWN", &[]),
-    ("START", &["GROUP_REPLICATION", "REPLICA", "SLAVE"]),
+    ("START", &["GROUP_REPLICATION"]),
     ("STOP", &["GROUP_REPLICATION"]),
     ("UNINSTALL", &["COMPONENT", "PLUGIN"]),
 ];
@@ -82,15 +83,39 @@ impl Parser<'_> {
                     Ok(Statement::Query(Box::new(self.parse_query_after_with(with)?)))
                 }
             }
-            // Binary log replication is never running, so STOP REPLICA only produces a warning.
-            "STOP" if self.is_any_keyword_at(1, &["REPLICA", "SLAVE"]) => {
-                self.skip_to_statement_end();
-                let required = vec![Privileges::SUPER.union(Privileges::REPLICATION_SLAVE_ADMIN)];
-                Ok(Statement::Restricted { required, statement: Box::new(Command::NoOp.into()) })
+            "START" | "STOP" | "RESET" if self.is_any_keyword_at(1, &["REPLICA", "SLAVE"]) => {
+                self.parse_replica_control(&word)
             }
             "SIGNAL" | "RESIGNAL" => Ok(Command::Program(Arc::new(self.parse_standalone_signal()?)).into()),
             _ => self.parse_command(&word),
         }
+    }
+
+    /// Parses START, STOP or RESET REPLICA. One thread does the work of MySQL's two, and there is one channel.
+    fn parse_replica_control(&mut self, word: &str) -> SqlResult<Statement> {
+        self.skip_token().skip_token();
+        if word == "RESET" {
+            self.skip_word("ALL");
+        }
+        while word != "RESET"
+            && self.skip_any_keyword(&["IO_THREAD", "SQL_THREAD", "RELAY_THREAD"]).is_some()
+            && self.skip_op(",")
+        {}
+        if let Some(channel) =
+            self.parse_if_keyword("FOR CHANNEL", Self::parse_string)?.filter(|name| !name.is_empty())
+        {
+            return Err(SqlError::new(3074, format!("Replica channel '{channel}' does not exist.")));
+        }
+        if let Some(option) =
+            self.skip_any_keyword(&["UNTIL", "USER", "PASSWORD", "DEFAULT_AUTH", "PLUGIN_DIR"])
+        {
+            return Err(SqlError::unsupported(format!("{word} REPLICA {option}")));
+        }
+        Ok(Statement::Replication(match word {
+            "START" => ReplicationRequest::Start,
+            "STOP" => ReplicationRequest::Stop,
+            _ => ReplicationRequest::Reset,
+        }))
     }
 
     /// Parses a statement that is identified by its first keyword.
@@ -183,7 +208,6 @@ impl Parser<'_> {
                 self.rewind(before);
                 return Ok(());
             }
-            Some("REPLICA" | "SLAVE") if word == "START" => SqlError::bad_replica(),
             Some(kind) => SqlError::unsupported(format!("{word} {kind}")),
         })
     }

@@ -228,7 +228,7 @@ pub enum Schedule {
 pub enum EventStatus {
     Enabled,
     Disabled,
-    /// DISABLE ON SLAVE, which is meant for binlog replicas. Borealis has none.
+    /// DISABLE ON SLAVE, the status of an event that was replicated from a source.
     #[serde(rename = "Elsewhere")]
     DisabledOnReplica,
 }

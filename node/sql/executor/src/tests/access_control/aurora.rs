@@ -111,8 +111,7 @@ fn unsupported_aurora_syntax_fails_with_1235_when_it_runs() {
         "DO LAMBDA_ASYNC('arn', '{}')",
         "SELECT aws_comprehend_detect_sentiment('good', 'en')",
         "CALL mysql.lambda_async('arn', '{}')",
-        "CALL mysql.rds_set_external_source('host', 3306, 'user', 'password', 'log.1', 4, 0)",
-        "CALL mysql.rds_start_replication",
+        "CALL mysql.rds_start_replication_until('log.1', 4)",
     ] {
         assert_eq!(client.error(sql).0, 1235, "{sql}");
         client.run(&format!("CREATE PROCEDURE p() BEGIN {sql}; END"));

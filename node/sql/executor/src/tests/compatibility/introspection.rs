@@ -131,7 +131,7 @@ fn statements_are_timed_while_profiling_is_on() {
 fn system_tables_are_found_in_any_case_and_have_their_columns() {
     let found = table("INFORMATION_SCHEMA", "replica_host_status").expect("there");
     assert!(found.column("session_id").is_some() && found.column("last_update_timestamp").is_some());
-    assert!(table("mysql", "rds_topology").is_none());
+    assert!(table("mysql", "rds_topology").is_some());
     assert!(table("shop", "columns").is_none() && table("SYS", "processlist").is_some());
     let column = &table("mysql", "db").expect("there").columns[3];
     assert_eq!((column.ty.to_string(), column.nullable), ("enum('N','Y')".to_owned(), false));

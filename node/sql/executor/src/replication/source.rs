@@ -1,0 +1,214 @@
+//! Receives a source's events on a separate thread, and verifies them.
+
+use std::io::{self, BufRead};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::time::Duration;
+
+use mysql::prelude::Queryable;
+use mysql::{BinlogRequest, BinlogStream};
+use mysql_common::binlog::consts::{BinlogChecksumAlg, EventType};
+use mysql_common::binlog::events::{Event, TransactionPayloadEvent};
+use mysql_common::packets::{GnoInterval, Sid};
+use node_api::replication::{SourceConnection, SourceTls};
+use node_mysql_client::{ConnectionBuilder, TlsPolicy};
+use node_sql_catalog::context::InstanceState;
+use node_sql_types::error::SqlError;
+
+use super::records::{Progress, SourceRecord, volume_id};
+
+const HEARTBEAT: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The queue has this many slots, and an event takes one for each `SLOT_BYTES` that it starts.
+const QUEUE_SLOTS: usize = 1024;
+const SLOT_BYTES: usize = 32 << 10;
+const ER_FATAL_REPLICA_ERROR: u16 = 13117;
+
+/// What has interrupted replication.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The source cannot be reached at the moment.
+    Connection(SqlError),
+    /// The source cannot send the next event intact.
+    Source(SqlError),
+    /// An event could not be applied.
+    Applier(SqlError),
+}
+
+impl From<SqlError> for Failure {
+    fn from(error: SqlError) -> Self {
+        Failure::Applier(error)
+    }
+}
+
+impl From<mysql::Error> for Failure {
+    fn from(error: mysql::Error) -> Self {
+        match error {
+            // A former writer of this cluster may take the connection over until it notices its demotion.
+            mysql::Error::MySqlError(error)
+                if error.code == 1236 && !error.message.contains("same server_uuid") =>
+            {
+                let text = format!(
+                    "Got fatal error 1236 from source when reading data from binary log: '{}'",
+                    error.message
+                );
+                Failure::Source(SqlError::new(13114, text))
+            }
+            mysql::Error::MySqlError(error) => Failure::Connection(SqlError::new(error.code, error.message)),
+            other => Failure::Connection(SqlError::new(2003, format!("Can't read from the source: {other}"))),
+        }
+    }
+}
+
+pub(crate) fn damaged_event(reason: impl std::fmt::Display) -> SqlError {
+    SqlError::new(
+        1594,
+        format!("Could not parse an event of the source, whose binary log may be corrupted: {reason}"),
+    )
+}
+
+/// Runs code of the decoder, which panics on some malformed events.
+pub(crate) fn decoding<T, E: From<SqlError>>(body: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    catch_unwind(AssertUnwindSafe(body))
+        .unwrap_or_else(|_| Err(damaged_event("its lengths are inconsistent").into()))
+}
+
+pub(crate) enum SourceMessage {
+    /// An event, and the position in the source's file after it. That is 0 for an event that the file does not have.
+    Event(Box<Event>, u64),
+    /// A further slot of a large event.
+    Padding,
+    Failed(Failure),
+}
+
+/// A connection that streams events until it fails or this value is dropped.
+pub(crate) struct SourceStream {
+    pub(crate) uuid: String,
+    pub(crate) server_id: u64,
+    pub(crate) messages: Receiver<SourceMessage>,
+}
+
+impl SourceStream {
+    pub(crate) fn open(
+        record: &SourceRecord,
+        progress: &Progress,
+        instance: &InstanceState,
+    ) -> Result<Self, Failure> {
+        let SourceConnection { host, port, user, password, tls, ca } = &record.connection;
+        let tls = match tls {
+            SourceTls::Disabled => TlsPolicy::Disabled,
+            SourceTls::Required => TlsPolicy::Required,
+            SourceTls::VerifyCA => TlsPolicy::VerifyCa(ca.clone().unwrap_or_default()),
+            SourceTls::VerifyIdentity => TlsPolicy::VerifyIdentity(ca.clone()),
+        };
+        let builder = ConnectionBuilder::tcp(host, *port, tls).login(user, password).io_timeout(READ_TIMEOUT);
+        let mut connection = builder.connect()?;
+        let (uuid, server_id): (String, u64) =
+            connection.query_first("SELECT @@server_uuid, @@server_id")?.unwrap_or_default();
+        let own_uuid = volume_id(instance);
+        let refuse = |text: String| Err(Failure::Source(SqlError::new(ER_FATAL_REPLICA_ERROR, text)));
+        if uuid == own_uuid {
+            return refuse(
+                "Fatal error: the source and the replica have equal MySQL server UUIDs".to_owned(),
+            );
+        }
+        if !record.uses_gtids && !progress.source_uuid.is_empty() && progress.source_uuid != uuid {
+            return refuse(format!(
+                "Fatal error: the source's UUID has changed from {} to {uuid}, so the position in its binary log \
+                 is not valid. Set the source again with a new position, or use GTIDs",
+                progress.source_uuid
+            ));
+        }
+        // The checksum setting applies only to the first event, which precedes the description of the format.
+        let period = HEARTBEAT.as_nanos();
+        connection.query_drop(format!(
+            "SET @source_heartbeat_period = {period}, @master_heartbeat_period = {period}, \
+             @replica_uuid = '{own_uuid}', @slave_uuid = '{own_uuid}', @source_binlog_checksum = 'NONE'"
+        ))?;
+        let request = BinlogRequest::new(instance.variables.log_settings(0).server_id.max(1));
+        let request = if record.uses_gtids {
+            let sids = progress.gtids.sources().map(|(source, ranges)| {
+                let intervals = ranges.iter().map(|range| GnoInterval::new(range.start, range.end));
+                Sid::new(source.0.to_be_bytes()).with_intervals(intervals.collect())
+            });
+            request.with_use_gtid(true).with_sids(sids.collect::<Vec<_>>())
+        } else {
+            request.with_filename(progress.applied.file.as_bytes()).with_pos(progress.applied.position)
+        };
+        let stream = connection.get_binlog_stream(request)?;
+        let bytes_max =
+            instance.variables.get("replica_max_allowed_packet")?.text().parse().unwrap_or(u32::MAX);
+        let (sender, messages) = mpsc::sync_channel(QUEUE_SLOTS);
+        let receive = move || {
+            let receiver = EventReceiver { sender, bytes_max };
+            let failure = receiver.forward_events(stream);
+            let _ = receiver.sender.send(SourceMessage::Failed(failure));
+        };
+        let spawned = std::thread::Builder::new().name("replica-io".to_owned()).spawn(receive);
+        spawned.map_err(|error| Failure::Connection(SqlError::internal(error)))?;
+        Ok(Self { uuid, server_id, messages })
+    }
+}
+
+struct EventReceiver {
+    sender: SyncSender<SourceMessage>,
+    bytes_max: u32,
+}
+
+impl EventReceiver {
+    fn forward_events(&self, mut stream: BinlogStream) -> Failure {
+        loop {
+            match decoding(|| self.forward_event(&mut stream)) {
+                Ok(()) => {}
+                Err(Failure::Applier(error)) => return Failure::Source(error),
+                Err(failure) => return failure,
+            }
+        }
+    }
+
+    fn forward_event(&self, stream: &mut BinlogStream) -> Result<(), Failure> {
+        let closed = || Failure::Connection(SqlError::new(2013, "Lost connection to the source"));
+        let event = stream.next().ok_or_else(closed)??;
+        let end = event.header().log_pos().into();
+        let has_checksum =
+            event.footer().get_checksum_alg() == Ok(Some(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32));
+        let computed = || event.calc_checksum(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32).to_le_bytes();
+        if has_checksum && event.checksum() != Some(computed()) {
+            let text = format!(
+                "Replication event checksum verification failed for the event that ends at position {end}"
+            );
+            return Err(Failure::Source(SqlError::new(1743, text)));
+        }
+        if event.header().event_type() != Ok(EventType::TRANSACTION_PAYLOAD_EVENT) {
+            return self.send(event, end);
+        }
+        let mut footer = event.footer();
+        footer.set_checksum_enabled(false);
+        let format = event.fde().clone().with_footer(footer);
+        let payload: TransactionPayloadEvent<'_> = event.read_event().map_err(damaged_event)?;
+        let mut events = payload.decompressed().map_err(damaged_event)?;
+        let mut next = || -> io::Result<_> {
+            if events.fill_buf()?.is_empty() { Ok(None) } else { Event::read(&format, &mut events).map(Some) }
+        };
+        while let Some(event) = next().map_err(damaged_event)? {
+            self.send(event, end)?;
+        }
+        Ok(())
+    }
+
+    fn send(&self, event: Event, end: u64) -> Result<(), Failure> {
+        let (size, limit) = (event.header().event_size(), self.bytes_max);
+        if size > limit {
+            let text = format!(
+                "Got a packet bigger than 'replica_max_allowed_packet' bytes: the event that ends at position {end} \
+                 has {size} bytes, and the limit is {limit}"
+            );
+            return Err(Failure::Source(SqlError::new(1153, text)));
+        }
+        let padding = std::iter::repeat_with(|| SourceMessage::Padding).take(size as usize / SLOT_BYTES);
+        std::iter::once(SourceMessage::Event(Box::new(event), end))
+            .chain(padding)
+            .try_for_each(|message| self.sender.send(message))
+            .map_err(|_| Failure::Connection(SqlError::interrupted()))
+    }
+}

@@ -1,0 +1,244 @@
+//! The thread that follows the stored source and deployment. On the writer it runs the applier and rolls back a
+//! switchover at its deadline. On every instance of blue, it closes the clients' connections during a switchover.
+
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use node_api::blue_green::{Phase, Side};
+use node_api::replication::{ReplicationCommand, ReplicationError, ReplicationStatus};
+use node_sql_catalog::context::KillSignal;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_store_api::row_store::{ReadMode, TxnOptions};
+
+use super::applier::Applier;
+use super::{Session, SessionInterrupt, SessionManager};
+use crate::replication::deployment::{Deployment, now_ms};
+use crate::replication::records::{Progress, SourceRecord};
+use crate::replication::source::{Failure, SourceStream};
+use crate::replication::status::ApplierActivity;
+
+const INTERVAL: Duration = Duration::from_millis(50);
+const INTERVAL_WHILE_UNUSED: Duration = Duration::from_millis(250);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+/// DDL and JSON documents nest deeply.
+const APPLIER_STACK_BYTES: usize = 16 << 20;
+
+/// Stops the threads when it is dropped.
+pub struct ReplicationAgent {
+    stop: Arc<KillSignal>,
+}
+
+struct ApplierThread {
+    source: SourceRecord,
+    interrupt: Arc<SessionInterrupt>,
+    thread: JoinHandle<()>,
+}
+
+impl Drop for ApplierThread {
+    fn drop(&mut self) {
+        self.interrupt.interrupt();
+    }
+}
+
+struct AgentLoop {
+    sessions: Arc<SessionManager>,
+    catalog_version: Option<u64>,
+    source: Option<SourceRecord>,
+    deployment: Option<Deployment>,
+    applier: Option<ApplierThread>,
+}
+
+impl ReplicationAgent {
+    /// Starts the thread.
+    pub fn start(sessions: Arc<SessionManager>) -> io::Result<Self> {
+        let agent = Self { stop: Arc::default() };
+        let stop = agent.stop.clone();
+        let mut state =
+            AgentLoop { sessions, catalog_version: None, source: None, deployment: None, applier: None };
+        thread::Builder::new().name("replication".to_owned()).spawn(move || {
+            loop {
+                if let Err(error) = state.step() {
+                    tracing::debug!(%error, "cannot follow the replication settings; retrying");
+                }
+                let is_used = state.source.is_some() || state.deployment.is_some();
+                if stop.wait(if is_used { INTERVAL } else { INTERVAL_WHILE_UNUSED }) {
+                    return;
+                }
+            }
+        })?;
+        Ok(agent)
+    }
+}
+
+impl Drop for ReplicationAgent {
+    fn drop(&mut self) {
+        self.stop.set();
+    }
+}
+
+impl AgentLoop {
+    fn step(&mut self) -> SqlResult<()> {
+        self.reload()?;
+        let (instance, is_writer) = (&self.sessions.instance, self.sessions.writable());
+        instance.variables.show_fence(self.deployment.as_ref().is_some_and(|it| !it.accepts_writes()));
+        let source = self.source.as_ref().filter(|_| is_writer);
+        let started = source.filter(|source| source.is_started(instance));
+        self.applier.take_if(|applier| Some(&applier.source) != started || applier.thread.is_finished());
+        if let (None, Some(source)) = (&self.applier, started) {
+            *self.sessions.background.applier.lock() = ApplierActivity::default();
+            let mut session = self.sessions.open_internal()?;
+            let (interrupt, builder) =
+                (session.interrupt(), thread::Builder::new().stack_size(APPLIER_STACK_BYTES));
+            let thread = builder.name("replica-sql".to_owned()).spawn(move || session.replicate());
+            self.applier = Some(ApplierThread {
+                source: source.clone(),
+                interrupt,
+                thread: thread.map_err(SqlError::internal)?,
+            });
+        }
+        let background = &self.sessions.background;
+        let status =
+            source.map(|source| background.applier.lock().status(source, &Progress::default(), instance));
+        *background.replication_status.lock() =
+            status.map(|it| ReplicationStatus { seconds_behind: None, ..it });
+        let own = self.deployment.as_ref().filter(|it| is_writer && !it.is_inherited);
+        match own.and_then(|it| it.record.timed_out(now_ms())) {
+            Some(record) => self
+                .sessions
+                .open_internal()?
+                .run_replication_command(&ReplicationCommand::StoreDeployment(Box::new(record))),
+            None => Ok(()),
+        }
+    }
+
+    fn reload(&mut self) -> SqlResult<()> {
+        let (store, instance) = (&self.sessions.store, &self.sessions.instance);
+        let version = store.catalog_version();
+        if self.catalog_version == Some(version) {
+            return Ok(());
+        }
+        let mut txn = store.begin(TxnOptions::default());
+        self.source = SourceRecord::read(&mut *txn, ReadMode::Snapshot)?;
+        let deployment = Deployment::read(&mut *txn, ReadMode::Snapshot, instance)?;
+        let blue_phase = |deployment: &Option<Deployment>| {
+            deployment
+                .as_ref()
+                .filter(|it| it.record.side == Side::Blue && !it.is_inherited)
+                .map(|it| it.record.phase)
+        };
+        // Clients reconnect when the writes stop, and again once the names lead to green.
+        if let (Some(before), Some(now)) = (blue_phase(&self.deployment), blue_phase(&deployment))
+            && now > before
+            && (before < Phase::Fenced && now >= Phase::Fenced || now >= Phase::Promoted)
+        {
+            let clients =
+                instance.host.processes().into_iter().filter(|it| !it.command.starts_with("Binlog Dump"));
+            clients.for_each(|client| _ = instance.host.kill(client.id, true));
+        }
+        (self.deployment, self.catalog_version) = (deployment, Some(version));
+        Ok(())
+    }
+}
+
+impl SessionManager {
+    /// On a writer with a source, returns the state of replication, without the position and the lag.
+    pub fn replication_status(&self) -> Option<ReplicationStatus> {
+        self.background.replication_status.lock().clone()
+    }
+}
+
+/// Returns whether applying the same event again may succeed.
+fn is_transient(error: &SqlError) -> bool {
+    error.retry_reason().is_some()
+        || matches!(error.code, 1030 | 1053 | 1180 | 1205 | 1213 | 1290 | 1317 | 1412 | 3024)
+}
+
+fn to_report(error: &SqlError, is_in_applier: bool) -> ReplicationError {
+    /// The message may quote a value of any size.
+    const MESSAGE_CHARS_MAX: usize = 1024;
+    let message = error.message.chars().take(MESSAGE_CHARS_MAX).collect();
+    ReplicationError { code: error.code, message, is_in_applier, time_ms: now_ms() }
+}
+
+impl Session {
+    /// Replicates until the session is interrupted.
+    fn replicate(&mut self) {
+        let (mut delay, mut unbatched) = (RETRY_DELAY_MIN, 0);
+        loop {
+            let failure = self.replicate_until_failure(&mut unbatched);
+            self.reset_transaction();
+            if self.interrupt.kill.is_set() {
+                return;
+            }
+            let mut activity = self.background.applier.lock();
+            // A local conflict is no reason to report that the source is unreachable.
+            if let Some(Failure::Connection(error)) = &failure {
+                if activity.error.as_ref().is_none_or(|known| known.code != error.code) {
+                    tracing::warn!(%error, "cannot read the replication source; retrying");
+                }
+                delay =
+                    if activity.is_connected { RETRY_DELAY_MIN } else { (delay * 2).min(RETRY_DELAY_MAX) };
+                (activity.is_connected, activity.error) = (false, Some(to_report(error, false)));
+            }
+            activity.seconds_behind = None;
+            drop(activity);
+            if self.interrupt.kill.wait(delay) {
+                return;
+            }
+        }
+    }
+
+    /// Stops replication after a permanent failure, and returns any other one.
+    fn replicate_until_failure(&mut self, unbatched: &mut usize) -> Option<Failure> {
+        // The lock waits for a commit whose outcome an earlier applier has not learned.
+        let stored = self.with_ddl_executor(|executor| {
+            let wait = executor.wait;
+            executor.transaction(|_, txn| {
+                Ok((Progress::lock(txn, wait)?, SourceRecord::read(txn, ReadMode::Latest)?))
+            })
+        });
+        let (progress, source) = stored.ok()?;
+        let instance = self.context.instance.clone();
+        let source = source.filter(|source| source.is_started(&instance))?;
+        let (mut revision, mut batched) = (progress.revision, 0);
+        let Err(failure) = SourceStream::open(&source, &progress, &instance).and_then(|stream| {
+            self.interrupt.kill.check()?;
+            let (source_uuid, source_server_id) = (stream.uuid.clone(), stream.server_id);
+            *self.background.applier.lock() = ApplierActivity {
+                is_connected: true,
+                source_uuid,
+                source_server_id,
+                ..ApplierActivity::default()
+            };
+            let mut applier = Applier::new(self, progress, std::mem::take(unbatched));
+            let result = applier.run(&stream);
+            (revision, batched) = (applier.revision(), applier.batched);
+            result
+        });
+        self.reset_transaction();
+        let error = match &failure {
+            Failure::Connection(_) => return Some(failure),
+            Failure::Applier(error) if is_transient(error) => return Some(failure),
+            // The position must show the transaction that has failed, so the earlier ones are applied first.
+            _ if batched > 0 => {
+                *unbatched = batched + 1;
+                return Some(failure);
+            }
+            Failure::Source(error) => to_report(error, false),
+            Failure::Applier(error) => to_report(error, true),
+        };
+        tracing::warn!(code = error.code, error = error.message, "replication has stopped");
+        let stopped = SourceRecord { started_on: None, error: Some(error), ..source };
+        let result = self.with_ddl_executor(|executor| {
+            let wait = executor.wait;
+            executor.transaction(|_, txn| {
+                Progress { revision, ..Progress::lock(txn, wait)? }.write(txn, wait)?;
+                SourceRecord::write(Some(&stopped), txn)
+            })
+        });
+        result.err().map(Failure::Applier)
+    }
+}

@@ -1,0 +1,145 @@
+//! A cluster that follows another one. `compat/binary_log/inbound.py` has the tests with MySQL as the source.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use mysql::prelude::Queryable;
+use mysql::{Conn, Opts, Row};
+use serde_json::{Value, json};
+
+use crate::harness::{
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, rounds, run,
+};
+
+const LOGGED: &str = "  parameters:\n    binlog_format: ROW\n    gtid_mode: \"ON\"\n";
+
+fn manifest(instances: u32) -> TestManifest {
+    TestManifest { instances, extra_spec: LOGGED, ..TestManifest::small() }
+}
+
+fn login_of(source: &PlaygroundFixture) -> Value {
+    let login = Opts::from(source.address("cluster"));
+    json!({
+        "host": "127.0.0.1", "port": login.get_tcp_port(), "user": login.get_user(), "password": login.get_pass(),
+        "tls": "Required",
+    })
+}
+
+fn follow(target: &mut Conn, connection: &Value, start: &Value) {
+    let command = json!({ "set_source": { "connection": connection, "start": start } });
+    run(target, "STOP REPLICA");
+    target.exec_drop("ALTER SYSTEM REPLICATION ?", (command.to_string(),)).expect("the source is valid");
+    run(target, "START REPLICA");
+}
+
+fn status(target: &mut Conn, column: &str) -> String {
+    let row: Row = target.query_first("SHOW REPLICA STATUS").expect("the status").expect("a source");
+    row.get(column).expect("the column")
+}
+
+fn wait_for_status(target: &mut Conn, column: &str, expected: &str) {
+    let found = poll(DEFAULT_TIMEOUT, || (status(target, column) == expected).then_some(()));
+    let errors = ["Last_SQL_Error", "Last_IO_Error"].map(|column| status(target, column));
+    assert!(found.is_some(), "{column} is {}, not {expected}: {errors:?}", status(target, column));
+}
+
+/// The table has no key, so a repeated transaction would cause no error.
+fn require_equal_rows(source: &PlaygroundFixture, target: &PlaygroundFixture) {
+    let (mut source, mut target) = (source.connect("cluster"), target.connect("cluster"));
+    let end: Row = source.query_first("SHOW MASTER STATUS").expect("the position").expect("a log");
+    wait_for_status(&mut target, "Exec_Source_Log_Pos", &end.get::<String, _>("Position").expect("a number"));
+    let [expected, found] = [source, target].map(|mut connection| {
+        connection.query::<(u32, u32), _>("SELECT session, n FROM t ORDER BY 1, 2").expect("the rows")
+    });
+    assert!(!expected.is_empty() && found == expected, "{} rows instead of {}", found.len(), expected.len());
+}
+
+/// Runs `body` while four sessions insert rows, and one of them also changes the schema.
+fn under_load<T>(source: &PlaygroundFixture, body: impl FnOnce() -> T) -> T {
+    let (stop, address) = (AtomicBool::new(false), source.address("cluster"));
+    let write = |session: u32| {
+        let mut connection = None;
+        for n in (0..100_000).take_while(|_| !stop.load(Ordering::Relaxed)) {
+            connection = connection.or_else(|| Conn::new(address.clone()).ok());
+            let result = connection.as_mut().map(|connection| match (session, n % 50) {
+                (0, 0) => connection.query_drop(format!("CREATE TABLE t{n} SELECT 1 AS id")),
+                _ => connection.exec_drop("INSERT INTO t VALUES (?, ?)", (session, n)),
+            });
+            connection = connection.filter(|_| matches!(result, Some(Ok(()))));
+        }
+    };
+    std::thread::scope(|scope| {
+        (0..4).for_each(|session| _ = scope.spawn(move || write(session)));
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
+        stop.store(true, Ordering::Relaxed);
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn wait_for_more_rows(cluster: &PlaygroundFixture) {
+    let mut connection = cluster.connect("cluster");
+    let mut count = || query_value(&mut connection, "SELECT COUNT(*) FROM t");
+    let goal = count() + 100;
+    poll(DEFAULT_TIMEOUT, || (count() >= goal).then_some(())).expect("rows arrive");
+}
+
+#[test]
+fn clone_of_a_busy_cluster_applies_each_transaction_once_across_failovers() {
+    let source = PlaygroundFixture::up(&manifest(2), &[]);
+    run(&mut source.connect("cluster"), "CREATE TABLE t (session INT, n INT)");
+    let target = under_load(&source, || {
+        wait_for_more_rows(&source);
+        let target = source.clone_with(&[]);
+        follow(&mut target.connect("cluster"), &login_of(&source), &json!("clone_origin"));
+        for cluster in [&target, &source].into_iter().cycle().take(rounds(2, 20)) {
+            wait_for_more_rows(&target);
+            let writer = cluster.writer();
+            cluster.playground(&["kill", "writer"]);
+            cluster.playground(&["start", &writer]);
+            cluster.wait_until_ready();
+        }
+        target
+    });
+    require_equal_rows(&source, &target);
+
+    // A copy of a replica has its position, but does not replicate until it is told to.
+    let copy = target.clone_with(&[]);
+    assert_eq!(status(&mut copy.connect("cluster"), "Replica_SQL_Running"), "No");
+    run(&mut source.connect("cluster"), "INSERT INTO t VALUES (9, 9)");
+    run(&mut copy.connect("cluster"), "CALL mysql.rds_start_replication");
+    require_equal_rows(&source, &copy);
+}
+
+#[test]
+fn source_is_verified_and_changed_only_by_permitted_accounts() {
+    let source = PlaygroundFixture::up(&manifest(1), &[]);
+    let target = source.start_sibling(&manifest(1).yaml(), &[]);
+    let (mut admin, mut login) = (target.connect("cluster"), login_of(&source));
+    run(&mut source.connect("cluster"), "CREATE TABLE t SELECT 1 AS session, 1 AS n");
+    let (from_start, ca) = (json!({ "after_gtids": "" }), |cluster: &PlaygroundFixture| {
+        json!(std::fs::read_to_string(cluster.data().join("tls/ca.crt")).expect("the CA"))
+    });
+    assert_eq!(error_code(&admin.query_drop("START REPLICA")), Some(1200));
+
+    (login["tls"], login["ca"]) = (json!("VerifyIdentity"), ca(&target));
+    follow(&mut admin, &login, &from_start);
+    wait_for_status(&mut admin, "Last_IO_Errno", "2003");
+    assert_eq!(status(&mut admin, "Replica_IO_Running"), "Connecting");
+    login["ca"] = ca(&source);
+    follow(&mut admin, &login, &from_start);
+    require_equal_rows(&source, &target);
+
+    assert_eq!(error_code(&admin.query_drop("CALL mysql.rds_reset_external_source")), Some(3081));
+    assert_eq!(error_code(&admin.query_drop("CALL mysql.rds_skip_repl_error")), Some(1105));
+    run(&mut admin, "CREATE USER app IDENTIFIED BY 'secret'");
+    run(&mut admin, "GRANT ALL ON app.* TO app");
+    let mut app =
+        Conn::new(target.address("cluster").user(Some("app")).pass(Some("secret"))).expect("a login");
+    assert_eq!(error_code(&app.query_drop("CALL mysql.rds_stop_replication")), Some(1370));
+    assert_eq!(error_code(&app.query_drop("ALTER SYSTEM REPLICATION '\"stop\"'")), Some(1227));
+
+    // A cluster cannot be its own source.
+    follow(&mut admin, &login_of(&target), &from_start);
+    wait_for_status(&mut admin, "Last_IO_Errno", "13117");
+    run(&mut admin, "RESET REPLICA ALL");
+    assert!(admin.query::<Row, _>("SHOW REPLICA STATUS").expect("the status").is_empty());
+}
