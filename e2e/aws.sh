@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# usage: aws.sh [boto3 | cli | terraform [FILE] | sdks]
+# usage: aws.sh [boto3 | cli [FILE] | terraform [FILE] | sdks]
 # Tests the AWS APIs with real clients: boto3, version 2 of the AWS CLI, Terraform and its provider (1.3 GB), or the SDKs for
 # Python, JavaScript, Go and Java. The clients are installed first. The tests then run in a network namespace that has only
 # a loopback interface, so that no request can reach Amazon.
@@ -34,7 +34,8 @@ options=()
 case ${1:-boto3} in
   boto3) tests=(test_errors.py test_data_api.py test_contract.py) ;;
   cli)
-    tests=(test_cli.py)
+    tests=(test_cli.py test_blue_green.py)
+    [ -z "${2:-}" ] || tests=("$2")
     installed "$target/awscli" awscli=2
     ;;
   terraform)
@@ -55,7 +56,7 @@ case ${1:-boto3} in
     "$root/e2e/aws/sdks/build.sh" "$SDK_BUILD_DIR"
     ;;
   *)
-    echo "usage: $0 [boto3 | cli | terraform [FILE] | sdks]" >&2
+    echo "usage: $0 [boto3 | cli [FILE] | terraform [FILE] | sdks]" >&2
     exit 2
     ;;
 esac

@@ -8,8 +8,8 @@ use crate::query_fields::RequestFields;
 pub(crate) use crate::secrets::ACTIONS as SECRETS;
 use crate::xml::Xml;
 use crate::{
-    backtrack, cluster_settings, clusters, data_api, ec2, endpoints, field_policy, informational_actions,
-    instances, secrets, snapshots, subnet_groups, tags,
+    backtrack, cluster_settings, clusters, data_api, deployments, ec2, endpoints, field_policy,
+    informational_actions, instances, secrets, snapshots, subnet_groups, tags,
 };
 
 /// An API action and its handler. The response is XML or JSON, depending on the service.
@@ -96,6 +96,10 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     RestoreDBClusterToPointInTime("DBClusterIdentifier SourceDBClusterIdentifier SourceDbClusterResourceId RestoreType UseLatestRestorableTime RestoreToTime Tags DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") snapshots::restore_to_point_in_time, "clones the current state or, with a `BacktrackWindow`, any point in time within it";
     BacktrackDBCluster("DBClusterIdentifier BacktrackTo UseEarliestTimeOnPointInTimeUnavailable") backtrack::start_backtrack, "requires a `BacktrackWindow`; you can backtrack again to a later time";
     DescribeDBClusterBacktracks("DBClusterIdentifier BacktrackIdentifier Filters MaxRecords Marker") backtrack::describe_backtracks, "";
+    CreateBlueGreenDeployment("BlueGreenDeploymentName Source TargetEngineVersion TargetDBClusterParameterGroupName TargetDBParameterGroupName TargetDBInstanceClass Tags") deployments::create, "only in the playground; see [Blue/green deployments](#bluegreen-deployments)";
+    DescribeBlueGreenDeployments("BlueGreenDeploymentIdentifier Filters MaxRecords Marker") deployments::describe, "";
+    SwitchoverBlueGreenDeployment("BlueGreenDeploymentIdentifier SwitchoverTimeout") deployments::switch_over, "";
+    DeleteBlueGreenDeployment("BlueGreenDeploymentIdentifier DeleteTarget") deployments::delete, "";
     ListTagsForResource("ResourceName") tags::list, "";
     AddTagsToResource("ResourceName Tags") tags::add, "";
     RemoveTagsFromResource("ResourceName TagKeys") tags::remove, "";

@@ -11,7 +11,7 @@ use crate::parameter_groups::GroupKind;
 use crate::platform::{DbCluster, NewCluster, ResourceState, RestoreSource};
 use crate::query_fields::RequestFields;
 use crate::xml::Xml;
-use crate::{backtrack, deletion_protection, secrets, server_parameters, subnet_groups};
+use crate::{backtrack, deletion_protection, deployments, secrets, server_parameters, subnet_groups};
 
 /// Values that a cluster and its instances report for fields that no request has set.
 pub(crate) const DEFAULTS: [(&str, &str); 5] = [
@@ -459,6 +459,7 @@ fn change_password(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Result<(), Ap
 pub(crate) fn delete_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     let name = cluster.name.clone();
+    deployments::require_no_switchover(call.metadata, &name)?;
     if deletion_protection::is_enabled(call.metadata, &cluster) {
         let text = "Cannot delete protected Cluster, please disable deletion protection and try again.";
         return Err(ApiError::invalid_combination(text));

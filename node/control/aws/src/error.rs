@@ -18,6 +18,7 @@ impl ApiError {
     pub(crate) fn new(code: &'static str, message: impl Display) -> ApiError {
         let status = match code {
             "DBClusterNotFoundFault"
+            | "BlueGreenDeploymentNotFoundFault"
             | "DBInstanceNotFound"
             | "DBSubnetGroupNotFoundFault"
             | "DBParameterGroupNotFound"

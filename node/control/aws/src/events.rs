@@ -16,7 +16,7 @@ const FAILOVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 pub(crate) struct RdsEvent {
     pub(crate) at: Timestamp,
     pub(crate) source: EventSource,
-    /// Name of the cluster or instance.
+    /// Name of the cluster or instance, or ID of the deployment.
     pub(crate) name: String,
     pub(crate) category: String,
     pub(crate) message: String,
@@ -54,6 +54,7 @@ impl InstanceChange {
 pub(crate) enum EventSource {
     Cluster,
     Instance,
+    Deployment,
 }
 
 impl EventSource {
@@ -61,6 +62,7 @@ impl EventSource {
         match self {
             EventSource::Cluster => "db-cluster",
             EventSource::Instance => "db-instance",
+            EventSource::Deployment => "blue-green-deployment",
         }
     }
     /// Returns the resource type as it appears in an ARN.
@@ -68,6 +70,7 @@ impl EventSource {
         match self {
             EventSource::Cluster => "cluster",
             EventSource::Instance => "db",
+            EventSource::Deployment => crate::deployments::DEPLOYMENT,
         }
     }
 }
@@ -144,6 +147,17 @@ impl EventTracker {
     /// Records the clusters that exist at startup without generating events for them.
     pub(crate) fn set_baseline(&self, clusters: Vec<DbCluster>) {
         lock(&self.0).last = clusters.into_iter().map(|cluster| (cluster.name.clone(), cluster)).collect();
+    }
+
+    /// Records the clusters with these names afresh, so that a rename is not reported as a deletion or a failover.
+    pub(crate) fn replace_baseline(&self, names: &[&str], clusters: Vec<DbCluster>) {
+        let mut tracked = lock(&self.0);
+        for name in names {
+            tracked.last.remove(*name);
+            tracked.failovers.remove(*name);
+        }
+        let renamed = clusters.into_iter().filter(|cluster| names.contains(&cluster.name.as_str()));
+        tracked.last.extend(renamed.map(|cluster| (cluster.name.clone(), cluster)));
     }
 }
 

@@ -12,7 +12,7 @@ use crate::query_fields::RequestFields;
 use crate::xml::Xml;
 
 /// Fields that are refused unless the action lists them, and the reason. `Name=value` refuses only that value.
-pub(crate) const REFUSED: [(&str, &str); 12] = [
+pub(crate) const REFUSED: [(&str, &str); 13] = [
     ("GlobalClusterIdentifier EnableGlobalWriteForwarding", "global clusters are not supported"),
     ("ReplicationSourceIdentifier", "a cluster cannot replicate from another database"),
     (
@@ -42,6 +42,7 @@ pub(crate) const REFUSED: [(&str, &str); 12] = [
     ("FinalDBSnapshotIdentifier", "an instance has no data of its own; take a snapshot of the cluster"),
     ("MultiAZ", "an instance has no standby; add another instance to the cluster"),
     ("ForceFailover", "an instance has no standby; use FailoverDBCluster"),
+    ("TargetResourceConfigurations", "use the other Target fields, or modify green after its creation"),
 ];
 
 /// Instance fields for which the cluster's setting counts, as on Aurora.

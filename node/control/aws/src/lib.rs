@@ -26,6 +26,7 @@ mod cluster_settings;
 mod clusters;
 mod data_api;
 mod deletion_protection;
+mod deployments;
 mod ec2;
 mod endpoints;
 mod engine;

@@ -93,6 +93,9 @@ pub(crate) struct ApiMetadata {
     /// Backtracks by cluster name, newest last.
     pub(crate) backtracks: BTreeMap<String, Vec<BacktrackRecord>>,
     pub(crate) secrets: BTreeMap<String, crate::secrets::StoredSecret>,
+    /// Blue/green deployments by ID.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) deployments: BTreeMap<String, crate::deployments::StoredDeployment>,
     /// Tags by resource type and name, as in an ARN: `cluster:shop`.
     pub(crate) tags: BTreeMap<String, Tags>,
     pub(crate) events: VecDeque<RdsEvent>,
@@ -112,6 +115,9 @@ pub(crate) struct ResourceMetadata {
     /// applied exactly the cluster parameter group.
     #[serde(default)]
     pub(crate) applied_variables: Option<BTreeMap<String, String>>,
+    /// The name from which the resource ID is derived, if a switchover has renamed the resource.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) original_name: Option<String>,
 }
 
 impl Default for ResourceMetadata {
@@ -123,6 +129,7 @@ impl Default for ResourceMetadata {
             attributes: RequestFields::default(),
             pending_reboot: false,
             applied_variables: None,
+            original_name: None,
         }
     }
 }
@@ -131,7 +138,7 @@ impl ResourceMetadata {
     /// Returns an ID that is unique even among resources that have had the same name.
     pub(crate) fn resource_id(&self, prefix: &str, name: &str) -> String {
         let mut digest = DefaultHasher::new();
-        (name, self.created.as_millisecond()).hash(&mut digest);
+        (self.original_name.as_deref().unwrap_or(name), self.created.as_millisecond()).hash(&mut digest);
         let first = digest.finish();
         first.hash(&mut digest);
         format!("{prefix}-{first:016X}{:010X}", digest.finish() >> 24)

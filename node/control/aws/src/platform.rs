@@ -5,6 +5,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use node_api::blue_green::DeploymentStatus;
 
 /// The result of a platform operation.
 pub type PlatformResult<T = ()> = Result<T, PlatformError>;
@@ -128,6 +129,66 @@ pub trait Platform: Send + Sync + 'static {
     }
     fn delete_snapshot(&self, name: &str) -> PlatformResult;
     fn snapshots(&self) -> SnapshotListing;
+    /// Returns the blue/green deployments.
+    fn deployments(&self) -> Vec<DbDeployment> {
+        Vec::new()
+    }
+    /// Starts to create green, and lists it at once. Also returns the names of blue's instances and of their copies.
+    /// Fails with [`PlatformError::InvalidState`] if the cluster cannot be a source.
+    fn create_deployment(
+        &self,
+        _blue: &str,
+        _green: &GreenSettings,
+    ) -> PlatformResult<(DbDeployment, Vec<(String, String)>)> {
+        Err(deployments_unsupported())
+    }
+    /// Starts a switchover, and returns its [`DeploymentStatus::attempt`].
+    fn switch_over(&self, _deployment: &str, _timeout: Duration) -> PlatformResult<u32> {
+        Err(deployments_unsupported())
+    }
+    /// Once a switchover has moved the names, starts to use them in all methods, and returns the changes to blue and
+    /// green. A platform that has restarted uses them from the start, and returns the same changes.
+    fn rename_members(&self, _deployment: &str) -> PlatformResult<Option<[RenamedCluster; 2]>> {
+        Err(deployments_unsupported())
+    }
+    /// Makes the two clusters independent, or deletes green. Succeeds if the deployment does not exist.
+    fn delete_deployment(&self, _deployment: &str, _deletes_green: bool) -> PlatformResult {
+        Err(deployments_unsupported())
+    }
+}
+
+fn deployments_unsupported() -> PlatformError {
+    PlatformError::Unsupported(
+        "the RDS API supports blue/green deployments only in the playground, with `up --aws`".to_owned(),
+    )
+}
+
+/// The observed state of a blue/green deployment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DbDeployment {
+    pub id: String,
+    /// The names of blue and green, as in [`Platform::clusters`].
+    pub source: String,
+    pub target: String,
+    pub status: DeploymentStatus,
+}
+
+/// How green differs from blue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GreenSettings {
+    pub major_version: String,
+    pub parameters: BTreeMap<String, String>,
+    /// Whether green lacks those server variables of blue that are not in `parameters`.
+    pub replaces_parameters: bool,
+}
+
+/// A cluster's names before and after a switchover.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RenamedCluster {
+    pub from: String,
+    pub to: String,
+    /// The new name of each instance, by its old one.
+    pub instances: BTreeMap<String, String>,
 }
 
 /// The snapshots that Kubernetes or the playground reports to the RDS API.

@@ -4,6 +4,7 @@
 //! the Data API take no lock. No other mutex that they need is held during a call to the platform, so a slow cluster
 //! delays only the changes that concern it.
 
+mod deployment_observation;
 mod locks;
 mod observation;
 mod response_cache;
@@ -54,14 +55,11 @@ impl RdsService {
         let metadata = PersistentMetadata::load(metadata_store)?;
         let event_tracker = EventTracker::default();
         event_tracker.set_baseline(platform.clusters());
-        Ok(RdsService {
-            platform,
-            keys,
-            metadata,
-            event_tracker,
-            locks: ResourceLocks::default(),
-            is_cleanup_due: Mutex::default(),
-        })
+        let (locks, is_cleanup_due) = (ResourceLocks::default(), Mutex::default());
+        let service = RdsService { platform, keys, metadata, event_tracker, locks, is_cleanup_due };
+        // A switchover may have renamed clusters since the metadata was saved.
+        service.metadata.save_or_retry_later(service.observe_deployments());
+        Ok(service)
     }
 
     /// Runs an action and, unless it is read-only, persists the metadata.

@@ -1,6 +1,7 @@
 //! RDS actions on resource tags.
 
 use crate::call_context::ApiCall;
+use crate::deployments::DEPLOYMENT;
 use crate::error::ApiError;
 use crate::parameter_groups::GroupKind;
 use crate::xml::Xml;
@@ -21,11 +22,13 @@ fn requested_resource(call: &ApiCall<'_>) -> Result<(String, String), ApiError> 
         "subgrp" => metadata.subnet_groups.contains_key(name),
         "cluster-endpoint" => metadata.endpoints.contains_key(name),
         "cluster-snapshot" => metadata.snapshots.contains_key(name),
+        DEPLOYMENT => metadata.deployments.contains_key(name),
         _ => return Err(ApiError::invalid_value(format!("Invalid resource name: {arn}"))),
     };
     let code = match kind {
         "subgrp" => "DBSubnetGroupNotFoundFault",
         "cluster-endpoint" => "DBClusterEndpointNotFoundFault",
+        DEPLOYMENT => "BlueGreenDeploymentNotFoundFault",
         _ => "DBClusterSnapshotNotFoundFault",
     };
     exists

@@ -1,6 +1,7 @@
 //! Tests of the API against an in-memory fake platform.
 
 mod deletion_protection;
+mod deployments;
 mod model;
 mod parameters;
 mod persistence;
@@ -17,8 +18,8 @@ use jiff::{SignedDuration, Timestamp};
 use crate::http::ApiState;
 use crate::metadata::FileMetadataStore;
 use crate::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, DbSnapshot, NewCluster, Platform,
-    PlatformError, PlatformResult, ResourceState, SnapshotListing,
+    ClusterParameters, CustomEndpoint, DbCluster, DbDeployment, DbInstance, DbSnapshot, GreenSettings,
+    NewCluster, Platform, PlatformError, PlatformResult, RenamedCluster, ResourceState, SnapshotListing,
 };
 use crate::{AccessKeys, RdsService};
 
@@ -65,6 +66,7 @@ pub(crate) struct FakePlatform {
     external: Mutex<Option<ExternalResources>>,
     /// The error with which the next backtrack fails.
     backtrack_error: Mutex<Option<PlatformError>>,
+    deployment: Mutex<Option<DbDeployment>>,
 }
 
 impl FakePlatform {
@@ -190,6 +192,26 @@ impl Platform for FakePlatform {
                 SnapshotListing::RequestedOnly { complete, creating: <_>::default() }
             }
         }
+    }
+    fn deployments(&self) -> Vec<DbDeployment> {
+        self.deployment.lock().expect("the lock is not poisoned").iter().cloned().collect()
+    }
+    fn create_deployment(
+        &self,
+        blue: &str,
+        green: &GreenSettings,
+    ) -> PlatformResult<(DbDeployment, Vec<(String, String)>)> {
+        Ok(self.start_green(blue, green))
+    }
+    fn switch_over(&self, _: &str, _: Duration) -> PlatformResult<u32> {
+        Ok(self.deployments()[0].status.attempt + 1)
+    }
+    fn rename_members(&self, _: &str) -> PlatformResult<Option<[RenamedCluster; 2]>> {
+        Ok(self.rename_clusters())
+    }
+    fn delete_deployment(&self, _: &str, deletes_green: bool) -> PlatformResult {
+        let deleted = self.deployment.lock().expect("the lock is not poisoned").take();
+        deleted.filter(|_| deletes_green).map_or(Ok(()), |deleted| self.delete(&deleted.target, None))
     }
     fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
         self.external

@@ -5,6 +5,7 @@
 //! `status`, `kill` and the other commands find it. Further clusters get subdirectories ([`clusters`]).
 
 mod clusters;
+mod deployments;
 mod platform;
 mod runner;
 

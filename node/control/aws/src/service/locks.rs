@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, PoisonError};
 
 use crate::actions::ApiAction;
+use crate::deployments::{self, DEPLOYMENT};
 use crate::metadata::{ApiMetadata, ResourceMetadata};
 use crate::persistence::{PersistentMetadata, lock};
 use crate::platform::Platform;
@@ -23,7 +24,10 @@ const SECURITY_GROUP: &str = "security-group";
 const METADATA: &str = "metadata";
 
 /// Request fields that name a resource which the action changes.
-const CHANGED_FIELDS: [(&str, &str); 6] = [
+const CHANGED_FIELDS: [(&str, &str); 9] = [
+    ("Source", CLUSTER),
+    (deployments::ID_FIELD, DEPLOYMENT),
+    (deployments::NAME_FIELD, DEPLOYMENT),
     ("DBClusterIdentifier", CLUSTER),
     ("DBInstanceIdentifier", INSTANCE),
     ("DBClusterSnapshotIdentifier", SNAPSHOT),
@@ -35,11 +39,13 @@ const CHANGED_FIELDS: [(&str, &str); 6] = [
 const SOURCE_FIELDS: [(&str, &str); 2] =
     [("SourceDBClusterIdentifier", CLUSTER), ("SnapshotIdentifier", SNAPSHOT)];
 /// Request fields that name a group. Only the actions on groups change it.
-const GROUP_FIELDS: [(&str, &str); 4] = [
+const GROUP_FIELDS: [(&str, &str); 6] = [
     ("DBClusterParameterGroupName", CLUSTER_PARAMETER_GROUP),
     ("DBParameterGroupName", INSTANCE_PARAMETER_GROUP),
     ("DBInstanceParameterGroupName", INSTANCE_PARAMETER_GROUP),
     ("DBSubnetGroupName", "subgrp"),
+    ("TargetDBClusterParameterGroupName", CLUSTER_PARAMETER_GROUP),
+    ("TargetDBParameterGroupName", INSTANCE_PARAMETER_GROUP),
 ];
 
 /// A resource's type and name.
@@ -57,8 +63,12 @@ pub(super) struct LockSet(BTreeMap<ResourceKey, LockMode>);
 
 impl LockSet {
     pub(super) fn for_cluster(cluster: &str) -> LockSet {
+        LockSet::for_clusters([cluster])
+    }
+
+    pub(super) fn for_clusters(clusters: impl IntoIterator<Item = impl AsRef<str>>) -> LockSet {
         let mut locks = LockSet::default();
-        locks.add(CLUSTER, cluster, LockMode::Exclusive);
+        clusters.into_iter().for_each(|cluster| locks.add(CLUSTER, cluster.as_ref(), LockMode::Exclusive));
         locks
     }
 
@@ -105,7 +115,7 @@ impl LockSet {
         locks
     }
 
-    /// Adds the clusters of snapshots, endpoints and managed secrets, and the users of modified parameter groups.
+    /// Adds the clusters of snapshots, endpoints, deployments and managed secrets, and the users of modified groups.
     fn add_dependents(
         &mut self,
         changes_only_metadata: bool,
@@ -114,7 +124,9 @@ impl LockSet {
     ) {
         let snapshots = metadata.snapshots.iter().map(|(name, snapshot)| (SNAPSHOT, name, &snapshot.cluster));
         let endpoints = metadata.endpoints.iter().map(|(name, endpoint)| (ENDPOINT, name, &endpoint.cluster));
-        for (kind, name, cluster) in snapshots.chain(endpoints) {
+        let members = (metadata.deployments.iter())
+            .flat_map(|(id, stored)| [(DEPLOYMENT, id, &stored.source), (DEPLOYMENT, id, &stored.target)]);
+        for (kind, name, cluster) in snapshots.chain(endpoints).chain(members) {
             if let Some(mode) = self.mode(kind, name) {
                 self.add(CLUSTER, cluster, mode);
             }

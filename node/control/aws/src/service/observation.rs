@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::RdsService;
 use super::locks::{CLUSTER, INSTANCE, LockSet, ResourceKey};
+use crate::deployments::DeploymentStage;
 use crate::events::InstanceChange;
 use crate::metadata::ApiMetadata;
 use crate::persistence::lock;
@@ -23,6 +24,7 @@ impl RdsService {
                 self.platform.continue_operations(&cluster);
             }
         }
+        let has_advanced = self.observe_deployments();
         self.locks.start_recording();
         let (clusters, now) = (self.platform.clusters(), Timestamp::now());
         let events = self.event_tracker.observe(now, clusters.clone());
@@ -36,12 +38,15 @@ impl RdsService {
             metadata.add_events(events);
             // An action may have created a resource that the listing does not show yet.
             let locked = self.locks.finish_recording();
-            if needs_cleanup {
+            if metadata.deployments.values().any(|stored| stored.stage == DeploymentStage::SwitchingOver) {
+                // An instance that is not listed may only be changing its name.
+                *is_cleanup_due = needs_cleanup;
+            } else if needs_cleanup {
                 *is_cleanup_due = !locked.is_empty();
                 drop_deleted_resources(metadata, &clusters, locked, now);
             }
         });
-        let mut changed = needs_cleanup;
+        let mut changed = needs_cleanup || has_advanced;
         for cluster in clusters.iter().filter(|one| deletion_protection::needs_migration(&self.metadata, one))
         {
             if let Some(_guard) = self.locks.try_acquire(LockSet::for_cluster(&cluster.name)) {

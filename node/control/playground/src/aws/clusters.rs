@@ -9,13 +9,15 @@ use crds::cluster::ClusterMode;
 use crds::manifest::AuroraClusterManifest;
 use node_aws::platform::{NewCluster, PlatformError, PlatformResult, ResourceState, backtrack_window_spec};
 
+use super::deployments::WatchedDeployments;
 use super::runner::{ClusterJob, ClusterRunner, FallibleTask};
 use crate::PlaygroundError;
 use crate::args::UpArgs;
+use crate::cluster_registry::{ClusterRegistry, OWN_CLUSTER, public_record};
 use crate::commands::system_error;
 use crate::container::ParameterValidator;
 use crate::control::ControlRequest;
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, DataDirError};
 use crate::manifest;
 use crate::snapshots::SnapshotDir;
 
@@ -34,12 +36,13 @@ pub(super) struct PlaygroundPlatform {
     pub(super) parameter_check: ParameterValidator,
     /// Whether the RDS API serves the single cluster of a container, whose clients are on other hosts.
     pub(super) adopted: bool,
-    notifications: mpsc::Sender<ClusterNotification>,
+    pub(super) notifications: mpsc::Sender<ClusterNotification>,
     /// Arguments of `up` common to all clusters.
     arguments: Vec<String>,
     lock_runners: Arc<Mutex<BTreeMap<String, ClusterRunner>>>,
     /// Locked from the choice of a new cluster's directory until the cluster is listed.
     pub(super) creation: Mutex<()>,
+    pub(super) deployments: WatchedDeployments,
 }
 
 /// Returns the directories that hold, or once held, a cluster.
@@ -81,13 +84,15 @@ impl PlaygroundPlatform {
             arguments,
             lock_runners: Arc::default(),
             creation: Mutex::default(),
+            deployments: WatchedDeployments::default(),
             root,
         };
         for cluster_dir in cluster_dirs(&clusters.root) {
-            let record = cluster_dir.record()?.expect("a cluster directory has a record");
+            let record = public_record(&cluster_dir)?.expect("a cluster directory has a record");
             let runner = clusters.new_runner(record.cluster, cluster_dir, ResourceState::Stopped)?;
             clusters.lock_runners().insert(runner.name.clone(), runner);
         }
+        clusters.watch_existing_deployments()?;
         Ok(clusters)
     }
 
@@ -107,6 +112,7 @@ impl PlaygroundPlatform {
             arguments,
             lock_runners: all,
             creation: Mutex::default(),
+            deployments: WatchedDeployments::default(),
             root,
         };
         let runner =
@@ -162,7 +168,7 @@ impl PlaygroundPlatform {
             let name = manifest::validate_for_playground(manifest, origin)?.cluster.name.as_str().to_owned();
             if !self.lock_runners().contains_key(&name) {
                 let runner =
-                    self.new_runner(name.clone(), self.dir_for_new_cluster(&name), ResourceState::Creating)?;
+                    self.new_runner(name.clone(), self.dir_for_new_cluster(&name)?, ResourceState::Creating)?;
                 self.lock_runners().insert(name.clone(), runner);
             }
             named = Some((name, vec!["--file".to_owned(), file.display().to_string()]));
@@ -229,13 +235,18 @@ impl PlaygroundPlatform {
         for () in ended {}
     }
 
-    /// Returns the directory for a new cluster: the data directory itself if no cluster uses it yet.
-    pub(super) fn dir_for_new_cluster(&self, name: &str) -> DataDir {
-        let taken = self.lock_runners().values().any(|runner| runner.layout.root() == self.root.root());
-        match taken {
-            false => self.root.clone(),
-            true => DataDir::at(&self.root.clusters_dir().join(name)).expect("the path is absolute"),
-        }
+    /// Returns the directory for a new cluster: the data directory itself if no cluster uses it yet. After a
+    /// switchover, the directory with the cluster's name may belong to a cluster that has another name.
+    pub(super) fn dir_for_new_cluster(&self, name: &str) -> Result<DataDir, DataDirError> {
+        let (registry, runners) = (ClusterRegistry::read(&self.root)?, self.lock_runners());
+        let is_free = |key: &String| {
+            let dir = self.root.member(key);
+            !registry.is_in_deployment(key) && runners.values().all(|runner| runner.layout != dir)
+        };
+        let own = registry.successor.is_none().then(|| OWN_CLUSTER.to_owned());
+        let numbered = (2_u32..).map(|number| format!("{name}.{number}"));
+        let key = own.into_iter().chain([name.to_owned()]).chain(numbered).find(is_free);
+        Ok(self.root.member(&key.expect("an unbounded range contains an unused number")))
     }
 
     /// Builds and validates the manifest for a cluster requested through the API.

@@ -13,14 +13,16 @@ use crds::validate::validate_spec;
 use jiff::Timestamp;
 use node_api::Role;
 use node_aws::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, PauseState, Platform,
-    PlatformError, PlatformResult, ResourceState, RestoreSource, SnapshotListing, backtrack_window_spec,
+    ClusterParameters, CustomEndpoint, DbCluster, DbDeployment, DbInstance, GreenSettings, NewCluster,
+    PauseState, Platform, PlatformError, PlatformResult, RenamedCluster, ResourceState, RestoreSource,
+    SnapshotListing, backtrack_window_spec,
 };
 
 use super::clusters::PlaygroundPlatform;
 use super::runner::{ClusterJob, ClusterRunner, FallibleTask, ObservedCluster};
 use crate::PlaygroundError;
 use crate::backup_commands::bootstrap_from_snapshot;
+use crate::cluster_registry::public_record;
 use crate::container::ParameterError;
 use crate::control::ControlRequest;
 use crate::custom_endpoints::CustomEndpointSpec;
@@ -58,7 +60,7 @@ impl Platform for PlaygroundPlatform {
         fs::write(&file, serde_json::to_string(&manifest).expect("plain data serialises"))
             .map_err(PlatformError::backend)?;
         let _creation = self.creation.lock().unwrap_or_else(PoisonError::into_inner);
-        let cluster_dir = self.dir_for_new_cluster(&new.name);
+        let cluster_dir = self.dir_for_new_cluster(&new.name).map_err(PlatformError::backend)?;
         // Create the directory now, so that the password can be written to it.
         drop(cluster_dir.create_and_lock().map_err(PlatformError::backend)?);
         let mut extra_arguments =
@@ -328,6 +330,31 @@ impl Platform for PlaygroundPlatform {
         let complete = all.into_iter().flatten().filter(|(_, seed)| seed.is_some()).map(|(name, _)| name);
         SnapshotListing::RequestedOnly { complete: complete.collect(), creating }
     }
+
+    fn deployments(&self) -> Vec<DbDeployment> {
+        self.describe_deployments()
+    }
+
+    fn create_deployment(
+        &self,
+        blue: &str,
+        green: &GreenSettings,
+    ) -> PlatformResult<(DbDeployment, Vec<(String, String)>)> {
+        self.reject_in_container("blue/green deployments need a playground; start one with `up --aws`")?;
+        self.begin_deployment(blue, green)
+    }
+
+    fn switch_over(&self, deployment: &str, timeout: Duration) -> PlatformResult<u32> {
+        self.request_switchover(deployment, timeout)
+    }
+
+    fn rename_members(&self, deployment: &str) -> PlatformResult<Option<[RenamedCluster; 2]>> {
+        self.rename_runners(deployment)
+    }
+
+    fn delete_deployment(&self, deployment: &str, deletes_green: bool) -> PlatformResult {
+        self.end_deployment(deployment, deletes_green)
+    }
 }
 
 impl PlaygroundPlatform {
@@ -398,7 +425,7 @@ fn remove(layout: &DataDir, files: &[PathBuf]) -> PlatformResult {
 /// Converts a cluster's observed state to the RDS API's view of it.
 fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
     let observed = runner.observed();
-    let record = runner.layout.record().ok().flatten();
+    let record = public_record(&runner.layout).ok().flatten();
     let report = observed.report.as_ref();
     // Prefer an endpoint's DNS name to its address.
     let host = |address: &str| {
@@ -477,7 +504,7 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
 
 /// Returns the names and promotion tiers of the instances of a cluster that has not reported its status yet, for example
 /// because it was stopped when the API started.
-fn recorded_instances(record: &PlaygroundMetadata) -> Vec<(String, u8)> {
+pub(super) fn recorded_instances(record: &PlaygroundMetadata) -> Vec<(String, u8)> {
     let from_spec =
         || Some(instance_list::from_manifest(&validate_spec(&record.cluster, &record.spec).ok()?));
     let instances = record.roster.clone().or_else(from_spec).unwrap_or_default();

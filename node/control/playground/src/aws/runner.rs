@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 use crds::auto_pause::AutoPauseStage;
 use crds::target_time::TargetTime;
 use jiff::Timestamp;
-use node_aws::platform::{PauseState, PlatformError, PlatformResult, ResourceState};
+use node_aws::platform::{PauseState, PlatformError, PlatformResult, RenamedCluster, ResourceState};
 use tracing::{error, warn};
 
 use super::clusters::ClusterNotification;
 use crate::backup_commands::backtrack_to;
+use crate::cluster_registry::ClusterRegistry;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse, ProcessAction};
 use crate::data_dir::DataDir;
 use crate::process;
@@ -86,6 +87,8 @@ impl From<RunnerError> for PlatformError {
 /// The last observed state of a cluster, and its operations in progress.
 #[derive(Debug)]
 pub(super) struct ObservedCluster {
+    /// The cluster's name in the API. After a switchover, it changes together with the API's metadata.
+    name: String,
     /// The state of the cluster as a whole.
     pub(super) state: ResourceState,
     pub(super) report: Option<StatusReport>,
@@ -107,6 +110,22 @@ pub(super) struct ObservedCluster {
 }
 
 impl ObservedCluster {
+    /// Switches to the names from a switchover. `report` is `None` if the cluster is not running.
+    pub(super) fn rename(&mut self, renamed: &RenamedCluster, report: Option<StatusReport>) {
+        let new_name = |name: &String| renamed.instances.get(name).unwrap_or(name).clone();
+        for names in [&mut self.ever_ready, &mut self.sleeping, &mut self.removing] {
+            *names = names.iter().map(new_name).collect();
+        }
+        self.last_writer = self.last_writer.as_ref().map(new_name);
+        // The rename has restarted every instance.
+        self.restarting.clear();
+        self.adding.retain(|name, _| !renamed.instances.contains_key(name));
+        (self.name, self.report) = (renamed.to.clone(), None);
+        if let Some(report) = report {
+            record_report(self, report);
+        }
+    }
+
     pub(super) fn pause_state(&self) -> PauseState {
         let auto_pause = self.report.as_ref().and_then(|report| report.auto_pause);
         match auto_pause.filter(|_| self.state == ResourceState::Available).map(|auto_pause| auto_pause.stage)
@@ -135,6 +154,7 @@ impl ClusterRunner {
         notifications: mpsc::Sender<ClusterNotification>,
     ) -> io::Result<ClusterRunner> {
         let observed = ObservedCluster {
+            name: name.clone(),
             state,
             report: None,
             adding: <_>::default(),
@@ -150,7 +170,6 @@ impl ClusterRunner {
         let runner = ClusterRunner { name, layout, observed: Arc::new(Mutex::new(observed)), jobs };
         let worker = JobWorker {
             layout: runner.layout.clone(),
-            name: runner.name.clone(),
             observed: runner.observed.clone(),
             notifications,
             child: None,
@@ -192,7 +211,7 @@ impl ClusterRunner {
         if let Ok(ControlResponse::Status(report)) =
             control::send_request(&self.layout.control_socket(), &ControlRequest::Status, CONTROL_TIMEOUT)
         {
-            apply_report(&self.observed, *report);
+            apply_report(&self.layout, &self.observed, *report);
         }
         Ok(done)
     }
@@ -215,7 +234,6 @@ fn send_request(layout: &DataDir, request: &ControlRequest) -> PlatformResult<Co
 }
 
 struct JobWorker {
-    name: String,
     layout: DataDir,
     observed: Arc<Mutex<ObservedCluster>>,
     notifications: mpsc::Sender<ClusterNotification>,
@@ -223,6 +241,10 @@ struct JobWorker {
 }
 
 impl JobWorker {
+    fn name(&self) -> String {
+        lock(&self.observed).name.clone()
+    }
+
     fn run(mut self, jobs: &mpsc::Receiver<ClusterJob>) {
         for job in jobs {
             let done = match job {
@@ -261,7 +283,7 @@ impl JobWorker {
                 ClusterJob::Delete { remove, .. } => {
                     let removed = self.stop(ResourceState::Deleting).and_then(|()| remove());
                     if let Err(error) = removed {
-                        error!(cluster = self.name, %error, "failed to remove the data of a deleted cluster");
+                        error!(cluster = self.name(), %error, "failed to remove the data of a deleted cluster");
                     }
                     let _ = self.notifications.send(ClusterNotification::Changed);
                     return;
@@ -294,7 +316,7 @@ impl JobWorker {
                 }
             };
             if let Err(error) = done {
-                warn!(cluster = self.name, %error, "cluster operation failed");
+                warn!(cluster = self.name(), %error, "cluster operation failed");
             }
             let _ = self.notifications.send(ClusterNotification::Changed);
         }
@@ -339,11 +361,11 @@ impl JobWorker {
         self.child = child;
         let (layout, observed, notifications) =
             (self.layout.clone(), self.observed.clone(), self.notifications.clone());
-        apply_report(&observed, report.clone());
+        apply_report(&layout, &observed, report.clone());
         let follower = std::thread::Builder::new().name("aws-follower".into());
         let started = follower.spawn(move || watch_status(&layout, &observed, &notifications, report));
         started.map_err(RunnerError::Watch)?;
-        let _ = self.notifications.send(ClusterNotification::Started(self.name.clone()));
+        let _ = self.notifications.send(ClusterNotification::Started(self.name()));
         Ok(())
     }
 
@@ -380,7 +402,7 @@ fn watch_status(
         ) {
             Ok(ControlResponse::Status(report)) => {
                 last = *report;
-                apply_report(observed, last.clone());
+                apply_report(layout, observed, last.clone());
                 if notifications.send(ClusterNotification::Changed).is_err() {
                     return;
                 }
@@ -399,8 +421,16 @@ fn watch_status(
     let _ = notifications.send(ClusterNotification::Changed);
 }
 
-fn apply_report(observed: &Mutex<ObservedCluster>, report: StatusReport) {
+/// Records a report, unless a switchover has given the cluster names that the API does not use yet.
+fn apply_report(layout: &DataDir, observed: &Mutex<ObservedCluster>, report: StatusReport) {
+    let public_name = ClusterRegistry::read(layout).ok().and_then(|it| Some(it.identity(layout)?.name()));
     let mut observed = lock(observed);
+    if public_name.is_none_or(|name| name == observed.name) {
+        record_report(&mut observed, report);
+    }
+}
+
+fn record_report(observed: &mut ObservedCluster, report: StatusReport) {
     let storage = report.storage.iter().filter(|node| node.state == ProcessState::Ready).count();
     if matches!(observed.state, ResourceState::Creating | ResourceState::Starting)
         && storage == report.storage.len()
