@@ -63,6 +63,17 @@ fn report_has_the_transaction_the_problem_and_the_rule() {
 }
 
 #[test]
+fn blue_green_scenario_finds_a_write_that_is_not_retried() {
+    let write = "sql 'INSERT INTO t VALUES (1)'";
+    for (script, outcome) in
+        [(format!("until {write}; do sleep 0.2; done"), "passed"), (format!("{write} || true"), "failed")]
+    {
+        let Outcome { report, .. } = test(&["--scenarios", "blue-green"], &script);
+        assert_eq!(report["scenarios"][0]["outcome"], outcome, "{report}");
+    }
+}
+
+#[test]
 fn untestable_commands_end_with_a_message() {
     for (timeout, script, expected, message) in [
         ("1", "setsid sleep 600 & sleep 600", 2, "was still running after"),

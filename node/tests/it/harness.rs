@@ -239,7 +239,10 @@ impl PlaygroundFixture {
     /// Returns the status without `health`. Tests poll it, so it comes from the control socket, not from a new
     /// process.
     pub(crate) fn status(&self) -> Value {
-        let Ok(mut socket) = UnixStream::connect(self.data().join("control.sock")) else {
+        // After a blue/green switchover, that socket belongs to another cluster.
+        let has_one_cluster = !self.data().join("clusters").exists();
+        let socket = UnixStream::connect(self.data().join("control.sock")).ok().filter(|_| has_one_cluster);
+        let Some(mut socket) = socket else {
             // The command explains why the playground is not running, and can reach a socket with a long path.
             return self.printed_status();
         };

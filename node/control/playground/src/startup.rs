@@ -194,7 +194,10 @@ impl ReservedCluster {
             layout.issue_peer_certificates(cluster.name.as_str())?;
         }
         SnapshotDir::new(&layout).remove_incomplete();
-        let text = serde_json::to_string(&manifest).expect("plain data becomes JSON");
+        // A cluster that starts from a snapshot of green must not take green's internal name.
+        let mut public_manifest = manifest.clone();
+        public_manifest.metadata.name.clone_from(&identity.base_name);
+        let text = serde_json::to_string(&public_manifest).expect("plain data becomes JSON");
         layout.write_metadata(&PlaygroundMetadata {
             cluster: manifest.metadata.name,
             suffix: identity.suffix.clone(),

@@ -45,11 +45,16 @@ pub(crate) fn up(
     if args.supervise {
         process::detach_from_terminal();
     }
-    let has_siblings = cluster.is_none() && !args.supervise;
-    if !args.supervise && start_missing_clusters(data_dir, cluster)? {
+    if !args.supervise
+        && args.file.is_none()
+        && args.from_snapshot.is_none()
+        && start_missing_clusters(data_dir, cluster)?
+    {
         return Ok(());
     }
     let (accepted, layout) = read_manifest(args, data_dir, cluster)?;
+    let has_siblings =
+        cluster.is_none() && !args.supervise && layout == cluster_registry::default_cluster(&layout.top())?;
     let stopped_siblings = if has_siblings { siblings::stopped(&layout)? } else { Vec::new() };
     let mut args = args.clone();
     if args.is_started_by_user() {
@@ -82,7 +87,7 @@ pub(crate) fn up(
         // After a switchover, commands act on another cluster.
         let default = cluster_registry::default_cluster(&layout.top())?;
         siblings::stop_all(&default)?;
-        if default != layout && layout == layout.top() {
+        if default != layout {
             commands::stop(&default)?;
         }
     }

@@ -51,6 +51,10 @@ impl DeploymentPlatform for LocalClusters {
         let Deployment { id, blue, green, .. } = &self.0;
         let is_taken = |name: &str| green.member(name).has_metadata_file();
         let moved = ClusterRegistry::update(green, |registry| {
+            if registry.deployments.iter().any(|it| it.id == *id && !it.has_moved_endpoints) {
+                // The administrator's password is in a file, so a change of blue's has not been replicated.
+                green.copy_password_from(blue)?;
+            }
             move_names(registry, id, is_taken);
             Ok::<_, DataDirError>(())
         });
