@@ -227,7 +227,7 @@ compat-check: suite-tools ## Compare a sample of results with MySQL 8.0; needs M
 	  $(stage) $@ 900 python3 compat --parts statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
 	  && $(stage) $@-cases 600 python3 compat --parts cases --check \
 	  && $(stage) $@-workloads 900 python3 compat --parts parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
-	  && $(stage) $@-binary-log 600 python3 compat --parts binary-log --check; \
+	  && $(stage) $@-binary-log 600 python3 compat --parts binary-log,replication --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 
 aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a network namespace; needs micromamba
@@ -357,6 +357,9 @@ bench-zones: ## Compare with Galera when the three zones have a network delay be
 bench-options: ## Measure the cost of TLS between nodes, a backtrack window and the binary log
 	@bench/options.sh --subjects binlog --output bench/binary-log.md
 	@bench/options.sh
+
+bench-replication: ## Compare how fast Borealis and a MySQL replica apply a MySQL source's transactions
+	@bench/replication.sh
 
 bench-analytics: ## Compare the 22 queries of CH-benCHmark with MySQL 8.0
 	@bench/analytics.sh

@@ -41,7 +41,7 @@ def parse_options() -> argparse.Namespace:
     add("--parts", default=",".join(parts.TITLES), help=f"a comma-separated list of: {', '.join(parts.TITLES)}")
     add("--only", default="", metavar="REGEX", help="run the matching scripts of MariaDB's suite, and keep the page")
     add("--seconds", type=int, help="the time limit for each script")
-    add("--count", "--statements", type=int, help="how many cases to generate, or how many writers binary-log kills")
+    add("--count", "--statements", type=int, help="how many cases to generate, or how many writers to kill")
     add("--seed", type=int, default=DEFAULT_SEED, help="the same seed generates the same cases")
     add("--again", action="store_true", help="use the results of the last run, such as after a change of the rules")
     add("--output", type=Path, default=ROOT / "docs/internals/compatibility-results.md", help="the page to write")

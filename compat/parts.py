@@ -51,6 +51,7 @@ TITLES = {
     "drivers": drivers.TITLE,
     "migrations": concurrent_migrations.TITLE,
     "binary-log": "binary log readers under writer kills, in both modes",
+    "replication": "replication from MySQL under faults on both sides",
 }
 
 
@@ -119,6 +120,15 @@ def run_binary_log(tools: Tools, kills: int, seed: int, *, is_quick: bool) -> Re
     return Report(f"| {TITLES['binary-log']} | {summary} | 100.0 % |", compared)
 
 
+def run_replication(tools: Tools, kills: int, seed: int) -> Report:
+    """Any difference ends the run."""
+    tools.install("mysql-replication==1.0.17")
+    from binary_log import inbound
+
+    cases, summary = inbound.run(KEPT, kills, seed)
+    return Report(f"| {TITLES['replication']} | {summary} | 100.0 % |", cases)
+
+
 def run_isolated(part: str, tools: Tools) -> Report:
     """Installs a part's programs, and runs them in a network namespace, because some would call other hosts."""
     if part == "tools":
@@ -150,8 +160,10 @@ def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
         return workloads.run(part, options.seed, case_count(part, options))
     if part == "privileges":
         return run_privileges(records=not options.is_sample)
+    kills = options.count or (3 if options.is_sample else 20)
+    if part == "replication":
+        return run_replication(tools, kills, options.seed)
     if part == "binary-log":
-        kills = options.count or (3 if options.is_sample else 20)
         return run_binary_log(tools, kills, options.seed, is_quick=options.is_sample)
     if part in ("applications", "tools", "drivers", "migrations"):
         return run_isolated(part, tools)

@@ -1,4 +1,4 @@
-"""A TCP proxy that moves the readers of a multi-master cluster to another instance."""
+"""A TCP proxy that moves its clients to another server, or damages what they receive."""
 
 import select
 import socket
@@ -13,6 +13,7 @@ class Proxy(socketserver.ThreadingTCPServer):
     def __init__(self, target: int) -> None:
         super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
         self.target = target
+        self.replacement: tuple[bytes, bytes] | None = None
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def finish_request(self, request: socket.socket | tuple[bytes, socket.socket], _address: object) -> None:
@@ -23,4 +24,4 @@ class Proxy(socketserver.ThreadingTCPServer):
                 for sender in select.select(peers, [], [])[0]:
                     if not (data := sender.recv(1 << 16)):
                         return
-                    peers[sender].sendall(data)
+                    peers[sender].sendall(data.replace(*self.replacement) if self.replacement else data)

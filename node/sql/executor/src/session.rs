@@ -81,7 +81,6 @@ use rusqlite::InterruptHandle;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::{BindValues, QueryEngine, translate_in_session};
-use crate::replication::records::Progress;
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
 use crate::session::prepared_statement::PreparedStatement;
@@ -192,8 +191,7 @@ pub struct Session {
     plans: PlanCache,
     /// The text of the DDL statement that is about to run.
     ddl_text: String,
-    /// While the applier runs a statement of its source, the progress after that statement.
-    source_progress: Option<Progress>,
+    replicated: Option<replicated_statements::ReplicatedStatement>,
     prepared: HashMap<u64, Arc<PreparedStatement>>,
     named: HashMap<String, Arc<PreparedStatement>>,
     /// Tables opened with HANDLER, by alias.

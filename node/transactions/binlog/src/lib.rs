@@ -23,5 +23,5 @@ pub use file::{EventWriter, FIRST_POSITION, LogFile, TransactionHeader, file_nam
 pub use gtid::{GtidSet, SourceId};
 pub use journal::{Change, Journal, Origin, RowChange};
 pub use json::encode_document;
-pub use query::{QueryEvent, locale_name};
+pub use query::{QueryEvent, StatementSettings};
 pub use table_map::{Column, TableMap, column_layout, put_row_image};

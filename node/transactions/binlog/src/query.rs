@@ -1,6 +1,6 @@
 //! Query events, which carry DDL with the settings that it depends on.
 
-use bytes::BufMut;
+use bytes::{Buf, BufMut};
 use node_sql_types::collation::Collation;
 use node_sql_types::sql_mode::SqlMode;
 
@@ -14,13 +14,18 @@ const NO_FOREIGN_KEY_CHECKS: u32 = 1 << 26;
 // The codes of status variables.
 const FLAGS: u8 = 0;
 const SQL_MODE: u8 = 1;
+const AUTO_INCREMENT: u8 = 3;
 const CHARSETS: u8 = 4;
 const TIME_ZONE: u8 = 5;
+const CATALOG: u8 = 6;
 const LOCALE: u8 = 7;
+const DATABASE_COLLATION: u8 = 8;
+const UPDATED_TABLES: u8 = 9;
 const INVOKER: u8 = 11;
 const UPDATED_DATABASES: u8 = 12;
 const MICROSECONDS: u8 = 13;
 const EXPLICIT_TIMESTAMP_DEFAULTS: u8 = 16;
+const DDL_XID: u8 = 17;
 const UTF8MB4_COLLATION: u8 = 18;
 const REQUIRES_PRIMARY_KEY: u8 = 19;
 /// The count of updated databases that makes a replica apply the statement alone.
@@ -35,9 +40,64 @@ const LOCALES: &str = "\
     es_CR es_DO es_EC es_GT es_HN es_MX es_NI es_PA es_PE es_PR es_PY es_SV es_US es_UY es_VE fr_BE fr_CA \
     fr_CH fr_LU it_IT nl_BE no_NO sv_FI zh_HK el_GR rm_CH";
 
-/// Returns the value of `lc_time_names` that has this number in an event, or an empty string.
-pub fn locale_name(number: u16) -> &'static str {
-    LOCALES.split(' ').nth(number.into()).unwrap_or_default()
+/// The settings in the status variables of a source's event. `None` means that the event has no such variable.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct StatementSettings {
+    pub checks_foreign_keys: Option<bool>,
+    pub sql_mode: Option<SqlMode>,
+    /// The IDs of the client's, the connection's and the server's collation.
+    pub collations: Option<[u16; 3]>,
+    pub time_zone: Option<String>,
+    pub locale: Option<&'static str>,
+    pub invoker: Option<[String; 2]>,
+    /// The fraction of the statement's start time.
+    pub micros: u64,
+    pub has_explicit_timestamp_defaults: Option<bool>,
+}
+
+impl StatementSettings {
+    /// Returns `None` if the variables are cut short. `mysql_common` misreads the microseconds and [`ANY_DATABASE`].
+    pub fn decode(mut status: &[u8]) -> Option<Self> {
+        let text = |status: &mut &[u8]| {
+            let length = status.try_get_u8().ok()?.into();
+            Some(String::from_utf8_lossy(status.split_off(..length)?).into_owned())
+        };
+        let mut settings = Self::default();
+        while let Ok(code) = status.try_get_u8() {
+            match code {
+                FLAGS => {
+                    settings.checks_foreign_keys =
+                        Some(status.try_get_u32_le().ok()? & NO_FOREIGN_KEY_CHECKS == 0)
+                }
+                SQL_MODE => settings.sql_mode = Some(SqlMode::from_mysql_bits(status.try_get_u64_le().ok()?)),
+                CHARSETS => {
+                    let mut id = || status.try_get_u16_le().ok();
+                    settings.collations = Some([id()?, id()?, id()?]);
+                }
+                TIME_ZONE => settings.time_zone = Some(text(&mut status)?),
+                LOCALE => {
+                    settings.locale = Some(LOCALES.split(' ').nth(status.try_get_u16_le().ok()?.into())?)
+                }
+                INVOKER => settings.invoker = Some([text(&mut status)?, text(&mut status)?]),
+                MICROSECONDS => settings.micros = status.try_get_uint_le(3).ok()?,
+                EXPLICIT_TIMESTAMP_DEFAULTS => {
+                    settings.has_explicit_timestamp_defaults = Some(status.try_get_u8().ok()? != 0)
+                }
+                UPDATED_DATABASES => {
+                    for _ in 0..status.try_get_u8().ok()? % ANY_DATABASE {
+                        while status.try_get_u8().ok()? != 0 {}
+                    }
+                }
+                CATALOG => _ = text(&mut status)?,
+                AUTO_INCREMENT => _ = status.try_get_u32().ok()?,
+                DATABASE_COLLATION | UTF8MB4_COLLATION => _ = status.try_get_u16().ok()?,
+                UPDATED_TABLES | DDL_XID => _ = status.try_get_u64().ok()?,
+                // The variables are sorted, and no later one matters.
+                _ => break,
+            }
+        }
+        Some(settings)
+    }
 }
 
 #[derive(Clone, Debug, Default)]

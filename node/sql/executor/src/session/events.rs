@@ -13,7 +13,7 @@ use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::parse_interval;
 use node_sql_types::literals::quote_string;
-use node_sql_types::schema::programs::{EventStatus, Schedule};
+use node_sql_types::schema::programs::Schedule;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::parse_datetime;
 use node_store_api::row_store::RowStore;
@@ -92,13 +92,7 @@ impl Session {
             change.timing.as_ref().map(|timing| self.evaluate_schedule(timing, values)).transpose()?;
         let zone = self.context.session.lock().variables.get("time_zone")?.display().unwrap_or_default();
         let mut event = Box::new(EventSpec { zone, schedule, ..change.event.clone() });
-        // The source runs its events and logs their changes. A green cluster runs them once it is promoted.
-        if self.source_progress.is_some()
-            && event.status.map_or(change.create.is_some(), |status| status == EventStatus::Enabled)
-            && !Deployment::load(&*self.store, &self.context.instance)?.is_some_and(|it| it.follows_blue())
-        {
-            event.status = Some(EventStatus::DisabledOnReplica);
-        }
+        self.adapt_replicated_event(&mut event, change.create.is_some())?;
         let ddl = match change.create {
             Some(if_not_exists) => Ddl::CreateEvent { event, if_not_exists },
             None => Ddl::AlterEvent(event),

@@ -76,8 +76,8 @@ impl Session {
         };
         let is_permanent = !temporary && (stored.is_none() || matches!(ddl, Ddl::CreateTableLike { .. }));
         let text = std::mem::take(&mut self.ddl_text);
-        let mut logged =
-            is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), self.source_progress.clone()));
+        let progress = self.replicated.as_ref().map(|statement| statement.progress.clone());
+        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), progress));
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };

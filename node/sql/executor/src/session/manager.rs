@@ -176,7 +176,7 @@ impl SessionManager {
             is_caught_up: false,
             plans: PlanCache::default(),
             ddl_text: String::new(),
-            source_progress: None,
+            replicated: None,
             prepared: HashMap::new(),
             named: HashMap::new(),
             open_handlers: HashMap::new(),

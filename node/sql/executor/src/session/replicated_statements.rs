@@ -1,26 +1,35 @@
 //! Runs a source's statement with the settings that its event carries.
 
-use mysql_common::binlog::events::{QueryEvent, StatusVarVal};
-use mysql_common::constants::Flags2;
-use node_binlog::locale_name;
+use mysql_common::binlog::events::QueryEvent;
+use node_binlog::StatementSettings;
+use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::variables::AssignedValue;
-use node_sql_parser::ast::VariableScope;
+use node_sql_parser::ast::{EventSpec, VariableScope};
 use node_sql_parser::lexer::decode_statement;
 use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
-use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::schema::programs::EventStatus;
 use node_sql_types::types::Value;
 
 use super::Session;
 use super::call::DiscardSink;
+use crate::replication::deployment::Deployment;
 use crate::replication::records::Progress;
+use crate::replication::source::damaged_event;
 
 const ROW_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', timestamp = DEFAULT, lc_time_names = 'en_US', \
     sql_mode = '', autocommit = 1, transaction_isolation = 'READ-COMMITTED', transaction_read_only = 0, \
     sql_require_primary_key = 0";
+
+/// The statement of a source that the applier is running.
+pub(super) struct ReplicatedStatement {
+    /// The progress after the statement.
+    pub(super) progress: Progress,
+    invoker: Option<AccountName>,
+}
 
 impl Session {
     /// Sets the variables under which rows are applied.
@@ -48,19 +57,50 @@ impl Session {
         let text = self.charsets().0.map_or_else(|| decode_statement(text), |charset| charset.decode(text));
         // The event of CREATE DATABASE names the database that does not exist yet.
         let database = self.schema_view().database(&fold_name(event.schema().into_owned()))?;
-        let own_account = {
+        let accounts = self.schema_view().accounts()?;
+        let names_invoker = text.to_ascii_uppercase().contains("CURRENT_USER");
+        let account = invoker.as_ref().filter(|_| names_invoker).and_then(|name| accounts.get(name));
+        self.run_as(account.unwrap_or(&Account::default()));
+        {
             let mut session = self.context.session.lock();
             database.iter().for_each(|database| session.variables.set_database_collation(database.collation));
             session.database = database.map(|database| database.name);
-            let invoker = invoker.filter(|_| text.to_ascii_uppercase().contains("CURRENT_USER"));
-            invoker.map(|invoker| std::mem::replace(&mut session.account, invoker))
-        };
-        self.source_progress = Some(progress.clone());
+        }
+        self.replicated = Some(ReplicatedStatement { progress: progress.clone(), invoker });
         let result = self.query(&text, false, &mut DiscardSink);
-        self.source_progress = None;
-        own_account.into_iter().for_each(|account| self.context.session.lock().account = account);
-        result?;
+        self.replicated = None;
+        self.run_as(&Account::default());
+        match result {
+            // If the account exists, MySQL changes nothing and logs the password in place of its hash.
+            Err(error)
+                if error.code == 1827
+                    && text.starts_with("CREATE USER IF NOT EXISTS")
+                    && text.matches(" IDENTIFIED WITH ").count() == 1 => {}
+            result => result?,
+        }
         self.reset_replication_settings()
+    }
+
+    fn run_as(&self, account: &Account) {
+        let mut session = self.context.session.lock();
+        session.account = account.name.clone();
+        session.roles = account.roles.iter().map(|(role, _)| role.clone()).collect();
+    }
+
+    /// Adapts an event of the source, which runs it and logs its changes. Green runs it once it is promoted.
+    pub(super) fn adapt_replicated_event(&self, event: &mut EventSpec, is_new: bool) -> SqlResult<()> {
+        let Some(statement) = &self.replicated else { return Ok(()) };
+        if let Some(invoker) =
+            statement.invoker.as_ref().filter(|_| event.definer == AccountName::default().to_string())
+        {
+            event.definer = invoker.to_string();
+        }
+        if event.status.map_or(is_new, |status| status == EventStatus::Enabled)
+            && !Deployment::load(&*self.store, &self.context.instance)?.is_some_and(|it| it.follows_blue())
+        {
+            event.status = Some(EventStatus::DisabledOnReplica);
+        }
+        Ok(())
     }
 
     /// Returns the account that CURRENT_USER means.
@@ -69,36 +109,22 @@ impl Session {
         let collation = |id| {
             Collation::by_id(id).ok_or_else(|| SqlError::new(1273, format!("Unknown collation: '{id}'")))
         };
-        let (mut micros, mut invoker) = (0, None);
-        for variable in event.status_vars().iter() {
-            match variable.get_value() {
-                Ok(StatusVarVal::Flags2(flags)) => {
-                    set(
-                        "foreign_key_checks",
-                        (!flags.get().contains(Flags2::OPTION_NO_FOREIGN_KEY_CHECKS)).into(),
-                    )?;
-                }
-                Ok(StatusVarVal::SqlMode(mode)) => {
-                    set("sql_mode", SqlMode::from_mysql_bits(mode.0).to_string().into())?
-                }
-                Ok(StatusVarVal::Charset { charset_client, collation_connection, collation_server }) => {
-                    set("character_set_client", collation(charset_client)?.info().charset.into())?;
-                    set("collation_connection", collation(collation_connection)?.name().into())?;
-                    set("collation_server", collation(collation_server)?.name().into())?;
-                }
-                Ok(StatusVarVal::TimeZone(zone)) => set("time_zone", zone.as_str().into_owned().into())?,
-                Ok(StatusVarVal::LcTimeNames(number)) => set("lc_time_names", locale_name(number).into())?,
-                Ok(StatusVarVal::ExplicitDefaultsForTimestamp(is_on)) => {
-                    set("explicit_defaults_for_timestamp", is_on.into())?
-                }
-                Ok(StatusVarVal::Microseconds(fraction)) => micros = fraction,
-                Ok(StatusVarVal::Invoker { username, hostname }) => {
-                    invoker = Some(AccountName::new(username.as_str(), hostname.as_str()));
-                }
-                Ok(_) | Err(_) => {}
-            }
+        let settings = StatementSettings::decode(event.status_vars_raw());
+        let settings = settings.ok_or_else(|| damaged_event("the settings of a statement are cut short"))?;
+        if let Some([client, connection, server]) = settings.collations {
+            set("character_set_client", collation(client)?.info().charset.into())?;
+            set("collation_connection", collation(connection)?.name().into())?;
+            set("collation_server", collation(server)?.name().into())?;
         }
-        set("timestamp", Value::Double(f64::from(seconds) + f64::from(micros) / 1e6))?;
-        Ok(invoker)
+        let values = [
+            ("foreign_key_checks", settings.checks_foreign_keys.map(Value::from)),
+            ("sql_mode", settings.sql_mode.map(|mode| mode.to_string().into())),
+            ("time_zone", settings.time_zone.map(Value::from)),
+            ("lc_time_names", settings.locale.map(Value::from)),
+            ("explicit_defaults_for_timestamp", settings.has_explicit_timestamp_defaults.map(Value::from)),
+            ("timestamp", Some(Value::Double(f64::from(seconds) + settings.micros as f64 / 1e6))),
+        ];
+        values.into_iter().try_for_each(|(name, value)| value.map_or(Ok(()), |value| set(name, value)))?;
+        Ok(settings.invoker.map(|[user, host]| AccountName::new(user, host)))
     }
 }
