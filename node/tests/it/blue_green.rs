@@ -52,6 +52,15 @@ fn connect_to(cluster: &PlaygroundFixture, side: &str) -> Conn {
     connection.unwrap_or_else(|| panic!("cannot connect to {side}: {last}"))
 }
 
+/// Old blue closes its connections when it learns that the switchover has completed.
+fn query_old_blue(cluster: &PlaygroundFixture, query: &str) -> mysql::Result<Option<String>> {
+    let answer = || {
+        let result = connect_to(cluster, "blue").query_first(query);
+        (result.is_ok() || error_code(&result) == Some(1290)).then_some(result)
+    };
+    poll(DEFAULT_TIMEOUT, answer).expect("old blue answers")
+}
+
 fn refusal(cluster: &PlaygroundFixture, arguments: &[&str]) -> String {
     let output = cluster.try_playground(arguments);
     assert!(!output.status.success(), "{arguments:?} succeeded");
@@ -209,7 +218,7 @@ fn run_deployment(cluster: &PlaygroundFixture, load: &Load, victim: Option<usize
             None => cluster.playground(&["blue-green", "switchover"]).lines().next().unwrap().to_owned(),
         };
         load.wait_for_commits();
-        assert_eq!(error_code(&connect_to(cluster, "blue").query_drop("DELETE FROM writes")), Some(1290));
+        assert_eq!(error_code(&query_old_blue(cluster, "DELETE FROM writes")), Some(1290));
         drop(stop);
         let other = other.join().unwrap();
         assert!(other.acknowledged.is_empty() && other.read_only_errors > 0, "both sides accepted writes");
@@ -256,8 +265,11 @@ fn switchovers_under_load_lose_and_repeat_no_write() {
         cluster.playground(&["down", "--keep-data"]);
         cluster.restart();
         assert_eq!(cluster.status()["cluster"], public);
+        cluster.playground(&["snapshot", "last"]);
         cluster.playground(&["down"]);
-        assert!(!cluster.data().exists());
+        let files: Vec<_> = fs::read_dir(cluster.data()).unwrap().map(|it| it.unwrap().file_name()).collect();
+        assert_eq!(files, ["snapshots"]);
+        assert!(cluster.playground(&["snapshots"]).contains("last"));
     });
 }
 
@@ -308,12 +320,12 @@ fn upgrade_with_a_schema_change_survives_a_restart_and_moves_the_names() {
                    @@event_scheduler, (SELECT note FROM t), \
                    (SELECT GROUP_CONCAT(server_id) FROM information_schema.replica_host_status))";
     assert_eq!(text(&mut cluster.connect("cluster"), summary), "8.4 it-0 77 ON 7 it-0");
-    let mut old = connect_to(&cluster, "blue");
-    assert_eq!(text(&mut old, "SELECT @@aurora_server_id"), "it-0-old1");
+    assert_eq!(query_old_blue(&cluster, "SELECT @@aurora_server_id").unwrap().unwrap(), "it-0-old1");
+    let old = address_of(&cluster, "blue");
     assert!(refusal(&cluster, &["blue-green", "delete", "--delete-green"]).contains("only old blue"));
     assert!(refusal(&cluster, &["down", "--cluster", "it-old1"]).contains("blue-green delete"));
     cluster.playground(&["blue-green", "delete"]);
-    run(&mut old, "INSERT INTO t VALUES (2)");
+    run(&mut Conn::new(old).unwrap(), "INSERT INTO t VALUES (2)");
     cluster.playground(&["down", "--cluster", "it-old1"]);
     assert_eq!(resolve(&cluster, "it-old1.cluster-borealis.test"), None);
     assert!(cluster.data().join("tls/ca.crt").exists() && !cluster.data().join("storage").exists());

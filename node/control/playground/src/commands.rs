@@ -148,11 +148,15 @@ pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundEr
         return Ok(());
     }
     layout.remove(dir_lock)?;
+    report_deletion(layout);
+    Ok(())
+}
+
+pub(crate) fn report_deletion(layout: &DataDir) {
     print_line(&format!("Stopped. The data was deleted from {}.", layout.root().display()));
     if SnapshotDir::new(layout).list().is_ok_and(|all| !all.is_empty()) {
         print_line(&format!("Snapshots were kept. To list them, run {}.", layout.command_hint("snapshots")));
     }
-    Ok(())
 }
 
 pub(crate) fn send_request(

@@ -217,6 +217,15 @@ impl SnapshotDir {
             removed => Ok(removed.map_err(DataDirError::io("remove", &snapshot_path))?),
         }
     }
+    /// Moves the snapshots to another directory. One whose name is taken there stays here.
+    pub(crate) fn move_all_to(&self, target: &SnapshotDir) -> Result<(), SnapshotError> {
+        for name in self.names()?.iter().filter(|name| !target.dir.join(name).exists()) {
+            let moved = fs::create_dir_all(&target.dir)
+                .and_then(|()| fs::rename(self.dir.join(name), target.dir.join(name)));
+            moved.map_err(DataDirError::io("move a snapshot to", &target.dir))?;
+        }
+        Ok(())
+    }
     /// Removes the staging directories left by a process that died.
     pub(crate) fn remove_incomplete(&self) {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();

@@ -2,8 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use crds::validate::ValidatedCluster;
-
 use crate::commands::print_notice;
 use crate::status::StatusReport;
 
@@ -17,8 +15,8 @@ pub(crate) struct StartupProgress {
 }
 
 impl StartupProgress {
-    pub(crate) fn begin(cluster: &ValidatedCluster) -> StartupProgress {
-        print_notice(&format!("Starting cluster {}...", cluster.name.as_str()));
+    pub(crate) fn begin(cluster: &str) -> StartupProgress {
+        print_notice(&format!("Starting cluster {cluster}..."));
         StartupProgress { started: Instant::now(), last_message: Instant::now(), storage_ready: false }
     }
 

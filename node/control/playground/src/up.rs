@@ -69,14 +69,15 @@ pub(crate) fn up(
         return run(reserved, args, &layout, &user, None, Vec::new()).map(drop);
     }
     make_default_playground(&layout.top())?;
-    let progress = StartupProgress::begin(&cluster);
+    let name = cluster_registry::public_record(&layout)?.map_or(cluster.name.to_string(), |it| it.cluster);
+    let progress = StartupProgress::begin(&name);
     if args.detach {
         // All validation errors have been reported in the foreground by now.
         let (path, text) = (layout.validated_manifest_path(), serde_json::to_string(&manifest));
         std::fs::write(&path, text.expect("a manifest serializes to JSON"))
             .map_err(DataDirError::io("write", &path))?;
         drop(reserved);
-        start_detached(&args, cluster.name.as_str(), &layout, progress)?;
+        start_detached(&args, &name, &layout, progress)?;
         return match stopped_siblings.is_empty() {
             true => Ok(()),
             false => siblings::start_all(&stopped_siblings, &siblings::enroll(&layout)?),

@@ -7,9 +7,10 @@ use std::process::{Command, Stdio};
 
 use crate::args::UpArgs;
 use crate::cluster_registry::{ClusterRegistry, OWN_CLUSTER};
-use crate::commands::{self, print_line, print_notice, send_request, system_error};
+use crate::commands::{self, print_notice, send_request, system_error};
 use crate::control::{ControlRequest, ControlResponse};
 use crate::data_dir::{DataDir, DataDirError};
+use crate::snapshots::SnapshotDir;
 use crate::{PlaygroundError, error_chain, process};
 
 /// Returns the options of `up` for a cluster beside the one that has these options and endpoints.
@@ -111,8 +112,10 @@ pub(crate) fn down(layout: &DataDir, is_named: bool, keep_data: bool) -> Result<
     if keep_data || *layout == top {
         return commands::down(layout, keep_data);
     }
-    commands::down(layout, false)?;
+    let lock = commands::stop(layout)?;
+    SnapshotDir::new(layout).move_all_to(&SnapshotDir::new(&top))?;
+    layout.remove(lock)?;
     delete(&top)?;
-    print_line(&format!("The playground in {} was deleted.", top.root().display()));
+    commands::report_deletion(&top);
     Ok(())
 }

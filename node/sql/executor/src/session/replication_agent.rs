@@ -85,7 +85,9 @@ impl AgentLoop {
         let (instance, is_writer) = (&self.sessions.instance, self.sessions.writable());
         instance.variables.show_fence(self.deployment.as_ref().is_some_and(|it| !it.accepts_writes()));
         let source = self.source.as_ref().filter(|_| is_writer);
-        let started = source.filter(|source| source.is_started(instance));
+        // Green has blue's whole log at the decision, and blue's address may then lead to green itself.
+        let is_decided = self.deployment.as_ref().is_some_and(|it| it.record.phase == Phase::Decided);
+        let started = source.filter(|source| source.is_started(instance) && !is_decided);
         self.applier.take_if(|applier| Some(&applier.source) != started || applier.thread.is_finished());
         if let (None, Some(source)) = (&self.applier, started) {
             *self.sessions.background.applier.lock() = ApplierActivity::default();
