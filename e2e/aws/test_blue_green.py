@@ -150,5 +150,21 @@ def test_old_blue_goes_without_harming_green() -> None:
     ask(cluster()["Endpoint"], "INSERT INTO app.numbers VALUES (-2)")
     assert ask(cluster()["Endpoint"], "SELECT COUNT(*) - 1 FROM app.numbers") == count
     assert str(ask(cluster()["Endpoint"], "SELECT CONCAT(@@max_connections, ' ', VERSION())")).startswith("88 8.4")
+
+
+def test_second_switchover_completes_after_a_restart() -> None:
+    rds(CREATE)
+    until(lambda: deployment()["Status"] == "AVAILABLE")
+    green = cluster(green_name())
+    rds(f"switchover-blue-green-deployment {identifier()}")
+    # Green's names move more than a second before the switchover completes.
+    until(lambda: "shop-old1" in cluster_names())
+    BACKEND.restart_api()
+    until(lambda: deployment()["Status"] == "SWITCHOVER_COMPLETED")
+    wait_until_available()
+    assert cluster()["DbClusterResourceId"] == green["DbClusterResourceId"]
+    delete_cluster("shop-old1")
+    rds(f"delete-blue-green-deployment {identifier()}")
+    ask(cluster()["Endpoint"], "INSERT INTO app.numbers VALUES (-3)")
     delete_cluster("shop")
     assert not BACKEND.leftovers()

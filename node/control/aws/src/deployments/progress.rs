@@ -29,7 +29,7 @@ impl StoredDeployment {
         deployment_event(now, id, "notification", &message)
     }
 
-    /// Returns whether the clusters may get other names at any moment.
+    /// Returns whether the clusters are about to get other names.
     pub(crate) fn awaits_rename(&self) -> bool {
         self.stage == DeploymentStage::SwitchingOver && !self.is_renamed
     }

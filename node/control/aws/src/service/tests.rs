@@ -280,3 +280,14 @@ fn parameter_group_waits_for_the_clusters_that_are_joining_it() {
     assert!(join(delete).contains("InvalidDBParameterGroupState"));
     assert_eq!(["slow", "other"].map(|name| api.platform.count(&format!("apply_parameters {name}"))), [1, 1]);
 }
+
+#[test]
+fn platform_without_deployments_refuses_them() {
+    let api = Api::new();
+    api.run(&create("shop"));
+    let source = "Source=arn:aws:rds:eu-west-1:000000000000:cluster:shop";
+    let response = join(api.start(&format!("CreateBlueGreenDeployment&BlueGreenDeploymentName=up&{source}")));
+    assert!(response.contains("InvalidParameterCombination"), "{response}");
+    assert!(response.contains("only in the playground"), "{response}");
+    assert!(api.saved().deployments.is_empty());
+}

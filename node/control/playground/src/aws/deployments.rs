@@ -31,7 +31,7 @@ pub(super) type WatchedDeployments = Mutex<BTreeMap<String, Arc<DeploymentWatch>
 
 pub(super) struct DeploymentWatch {
     deployment: Deployment,
-    /// Blue's name before the switchover. It also stands in for a cluster that has been deleted.
+    /// Blue's name before the switchover. It is also reported once blue has been deleted.
     public_name: String,
     /// Locked until its result is stored, so that an older status never replaces a newer one.
     read_status: Mutex<Box<dyn FnMut() -> DeploymentStatus + Send>>,
