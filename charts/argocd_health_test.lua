@@ -65,3 +65,8 @@ for _, operation in ipairs({ "AuroraSnapshot", "AuroraBacktrack" }) do
 end
 expect("AuroraSnapshot", "Degraded", "Ready", status("Deleted", "Ready=False/SnapshotDeleted"))
 expect("AuroraBacktrack", "Degraded", "Ready", status("Failed", "Ready=False/Refused"))
+
+expect("AuroraBlueGreen", "Progressing", waiting, { observedGeneration = 0 })
+expect("AuroraBlueGreen", "Progressing", "Reconciling", status("Provisioning", "Ready=False/Provisioning", "Reconciling=True/Provisioning"))
+expect("AuroraBlueGreen", "Healthy", "Ready", status("Available", "Ready=True/Available", "Stalled=False/Available"))
+expect("AuroraBlueGreen", "Degraded", "Stalled", status("SwitchoverFailed", "Ready=False/SwitchoverFailed", "Stalled=True/SwitchoverFailed"))

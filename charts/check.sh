@@ -53,7 +53,7 @@ check "the RDS API gets permissions in one namespace" holds "namespace: shop" \
   render borealis "$operator" --set aws.enabled=true,aws.namespace=shop,aws.template.storage.nodes=3
 check "the RDS API cannot use a namespace that the operator does not watch" refused \
   render borealis "$operator" --set aws.enabled=true,aws.namespace=shop,watchNamespace=other
-for plural in auroraclusters aurorasnapshots aurorabacktracks; do
+for plural in auroraclusters aurorasnapshots aurorabacktracks aurorabluegreens; do
   check "the CRD $plural is kept on uninstall" holds 'helm.sh/resource-policy: keep' \
     render borealis "$operator" --show-only "templates/crds/$plural.yaml"
 done

@@ -659,6 +659,8 @@ faults() {
 . "$here/back.sh"
 # shellcheck source=e2e/operations.sh
 . "$here/operations.sh"
+# shellcheck source=e2e/blue_green.sh
+. "$here/blue_green.sh"
 # shellcheck source=e2e/blocked.sh
 . "$here/blocked.sh"
 # shellcheck source=e2e/setup.sh
@@ -703,7 +705,7 @@ for group in "${groups[@]}"; do
   say "--- $group"
   "$group"
   # What a failure has left would make the next group fail as well.
-  [ -n "${E2E_KEEP:-}" ] || k delete auroraclusters,aurorasnapshots,aurorabacktracks --all --timeout=60s >/dev/null
+  [ -n "${E2E_KEEP:-}" ] || k delete auroraclusters,aurorasnapshots,aurorabacktracks,aurorabluegreens --all --timeout=60s >/dev/null
   free_volumes
 done
 expect "the operator logged no error" no_errors

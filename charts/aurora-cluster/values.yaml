@@ -34,6 +34,9 @@ backup: {}
 # that run once.
 # Example: {pointInTime: {cluster: shop}}
 bootstrap: {}
+# A MySQL server whose binary log the cluster applies. Single-master mode only.
+# Example: {host: mysql.example.org, secretName: source, autoPosition: true}
+replication: {}
 # Failover priority of each instance, from 0 (promoted first) to 15. Instances that are not listed have tier 1.
 # Promotion tiers apply only to single-master mode. Example: {shop-2: 0}
 promotionTiers: {}

@@ -27,3 +27,8 @@ annotations:
       name: aurorabacktracks.borealis.dev
       displayName: Aurora backtrack
       description: A request to rewind a cluster in place, run once.
+    - kind: AuroraBlueGreen
+      version: v1alpha1
+      name: aurorabluegreens.borealis.dev
+      displayName: Aurora blue/green deployment
+      description: A copy of a cluster that follows it, and takes over its endpoints in a switchover.

@@ -45,6 +45,10 @@ pub enum ConditionType {
     TablesNeedRepair,
     /// The current spec has been `Ready`. The condition stays true if a pod fails afterwards.
     SpecApplied,
+    /// The writer applies the binary log of a source.
+    Replicating,
+    /// A blue/green switchover has given the cluster's endpoints to another cluster.
+    Replaced,
 }
 
 /// The reason for a condition's status.
@@ -161,6 +165,16 @@ pub enum ConditionReason {
     ChangePending,
     /// The endpoints have just changed, and may not reach the instances yet.
     EndpointsPending,
+    /// The writer receives its source's events.
+    ReplicationRunning,
+    /// The writer is trying to reach its source.
+    ReplicationConnecting,
+    /// A command has stopped replication.
+    ReplicationStopped,
+    /// An error has stopped replication.
+    ReplicationFailed,
+    /// A blue/green switchover has been decided.
+    SwitchedOver,
 }
 
 /// A one-word summary of a cluster's state.
@@ -190,7 +204,7 @@ pub enum Phase {
     Resuming,
 }
 
-/// The reasons of the Kubernetes events for an `AuroraCluster`.
+/// The reasons of the Kubernetes events for an `AuroraCluster` or an `AuroraBlueGreen`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EventReason {
     /// The writer was asked to step down.
@@ -260,6 +274,16 @@ pub enum EventReason {
     FaultEnded,
     /// The engine version goes from 8.4 back to 8.0, which Aurora does not allow.
     EngineDowngrade,
+    /// An error has stopped replication.
+    ReplicationFailed,
+    /// A blue/green switchover has started.
+    SwitchoverStarted,
+    /// Green has replaced blue.
+    SwitchoverCompleted,
+    /// A blue/green switchover was rolled back.
+    SwitchoverFailed,
+    /// A blue/green deployment cannot continue until a user acts.
+    InvalidConfiguration,
 }
 
 macro_rules! display_as_variant {

@@ -3,10 +3,12 @@
 //!
 //! It always provides the manifest ([`cluster`], [`manifest`]) and the types of a node's HTTP API
 //! ([`node_api`]). The `k8s` feature adds the CRDs ([`resource`]), the cluster's status ([`status`]), and the
-//! resources for snapshots and backtracks ([`operations`]).
+//! resources for snapshots and backtracks ([`operations`]) and for deployments ([`blue_green`]).
 
 pub mod auto_pause;
 pub mod backup;
+#[cfg(feature = "k8s")]
+pub mod blue_green;
 pub mod bootstrap;
 pub mod certificates;
 pub mod cluster;

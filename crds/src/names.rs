@@ -35,6 +35,13 @@ pub const ANNOTATION_DELETE_SNAPSHOT: &str = "borealis.dev/delete-snapshot";
 pub const ANNOTATION_RESUME: &str = "borealis.dev/resume";
 /// Annotation that pauses reconciliation unless its value is `false`. Endpoints are still updated.
 pub const ANNOTATION_PAUSED: &str = "borealis.dev/paused";
+/// Annotation of a green cluster with the ID of its deployment, until that is completed or deleted. The operator
+/// does not change such a cluster's data.
+pub const ANNOTATION_GREEN_OF: &str = "borealis.dev/green-of";
+/// Annotation of a cluster that has taken over another one's Services, with the name from which theirs derive.
+pub const ANNOTATION_ENDPOINT_NAME: &str = "borealis.dev/endpoint-name";
+/// Annotation of a former blue cluster with the name of the cluster that has taken over its Services.
+pub const ANNOTATION_REPLACED_BY: &str = "borealis.dev/replaced-by";
 /// Value of the `app.kubernetes.io/name` label, and prefix of the field manager names used for server-side
 /// apply.
 pub const APPLICATION: &str = "borealis";

@@ -140,9 +140,18 @@ fn complete_definition(
     bounds: &[(&[&str], &str, u64)],
     rules: &[Rule],
 ) -> CustomResourceDefinition {
+    let bounds = [&[CLUSTER_BOUND], bounds].concat();
+    definition_with_conditions(derived, &bounds, &[&[CLUSTER_RULE, IMMUTABLE_RULE], rules].concat())
+}
+
+/// Adds validation to a derived CRD whose status has conditions.
+pub(crate) fn definition_with_conditions(
+    derived: CustomResourceDefinition,
+    bounds: &[(&[&str], &str, u64)],
+    rules: &[Rule],
+) -> CustomResourceDefinition {
     let mut crd = serde_json::to_value(derived).expect("the CRD serializes to JSON");
     let schema = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    add_validation(schema, &[CLUSTER_BOUND], &[CLUSTER_RULE, IMMUTABLE_RULE]);
     add_validation(schema, bounds, rules);
     let status = property_schema(schema, &["status"]);
     declare_list_as_map(status, "conditions", "type");

@@ -30,7 +30,10 @@ pub fn definition() -> CustomResourceDefinition {
 
 /// Returns the CRDs of all kinds, starting with `AuroraCluster`.
 pub fn definitions() -> Vec<CustomResourceDefinition> {
-    std::iter::once(definition()).chain(crate::operations::definitions()).collect()
+    std::iter::once(definition())
+        .chain(crate::operations::definitions())
+        .chain([crate::blue_green::definition()])
+        .collect()
 }
 
 /// Adds size limits and CEL rules to a derived schema.

@@ -216,6 +216,9 @@ pub struct SetupStatus {
     pub completed_scripts: Vec<String>,
     /// Whether the operator manages accounts, which it locks when they are removed from spec.users.
     pub manages_users: bool,
+    /// Whether the operator has applied spec.replication, and resets the source when that field is removed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub manages_replication: bool,
     /// Progress of spec.bootstrap.import.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub import: Option<ImportProgress>,

@@ -99,7 +99,7 @@ pub struct AuroraClusterStatus {
     /// Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
     /// StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
     /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized, SpecApplied,
-    /// Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
+    /// Backup, Snapshots, Replicating, Replaced, ParametersIneffective and TablesNeedRepair.
     pub conditions: Vec<Condition>,
 }
 

@@ -3497,7 +3497,7 @@ spec:
                   Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
                   StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
                   Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized, SpecApplied,
-                  Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
+                  Backup, Snapshots, Replicating, Replaced, ParametersIneffective and TablesNeedRepair.
                 items:
                   description: A condition describes one aspect of the resource's current state.
                   properties:
@@ -3915,6 +3915,9 @@ spec:
                         format: int64
                         type: integer
                     type: object
+                  managesReplication:
+                    description: Whether the operator has applied spec.replication, and resets the source when that field is removed.
+                    type: boolean
                   managesUsers:
                     default: false
                     description: Whether the operator manages accounts, which it locks when they are removed from spec.users.

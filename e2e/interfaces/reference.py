@@ -41,11 +41,10 @@ def crd_page(kind: str) -> Iterator[str]:
     schema = version["schema"]["openAPIV3Schema"]
     yield f"# {kind} reference"
     yield NOTICE.format("the doc comments in crds/src")
-    usage = (
-        "The operator and the playground read the same manifest."
-        if kind == "AuroraCluster"
-        else "[GitOps](../operations/gitops.md) explains how to use the resource."
-    )
+    usage = {
+        "AuroraCluster": "The operator and the playground read the same manifest.",
+        "AuroraBlueGreen": "[Blue/green deployments](../development/blue-green.md) explains how to use the resource.",
+    }.get(kind, "[GitOps](../operations/gitops.md) explains how to use the resource.")
     yield (
         f"This page lists the fields of the `{kind}` custom resource definition (CRD), version "
         f"`borealis.dev/{version['name']}`. {usage} `kubectl explain {kind.lower()}.spec` shows the same descriptions."

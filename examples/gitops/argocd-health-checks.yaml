@@ -64,3 +64,14 @@ data:
       end
     end
     return result
+  resource.customizations.health.borealis.dev_AuroraBlueGreen: |
+    if obj.status == nil or obj.status.observedGeneration ~= obj.metadata.generation then
+      return { status = "Progressing", message = "Waiting for the operator" }
+    end
+    local health = { Ready = "Healthy", Stalled = "Degraded" }
+    for _, condition in ipairs(obj.status.conditions or {}) do
+      if condition.status == "True" then
+        return { status = health[condition.type] or "Progressing", message = condition.message }
+      end
+    end
+    return { status = "Progressing", message = "" }

@@ -292,6 +292,13 @@ impl<V: Clone + PartialEq> ObjectCache<V> {
         old
     }
 
+    /// Returns the cluster under which an object of the namespace is cached.
+    fn cluster_of(&self, namespace: &str, child: &ChildRef) -> Option<ClusterRef> {
+        let rows = self.rows.lock();
+        let mut clusters = rows.iter().filter(|(cluster, _)| cluster.namespace == namespace);
+        clusters.find(|(_, rows)| rows.contains_key(child)).map(|(cluster, _)| cluster.clone())
+    }
+
     fn keys(&self, kind: ChildKind) -> Vec<(ClusterRef, ChildRef)> {
         let rows = self.rows.lock();
         let pairs = rows.iter().flat_map(|(cluster, rows)| rows.keys().map(move |child| (cluster, child)));
@@ -379,6 +386,12 @@ where
         changed: &impl Fn(&ClusterRef, Option<&V>, Option<&V>),
     ) {
         let old = self.cache.for_cluster(&cluster).remove(&child);
+        // A blue/green switchover relabels objects.
+        if old.is_none()
+            && let Some(former) = self.cache.cluster_of(&cluster.namespace, &child)
+        {
+            self.remove_entry(&former, &child, changed);
+        }
         if self.cache.set(&cluster, child, value.clone()) {
             changed(&cluster, old.as_ref(), Some(&value));
             self.notifier.notify(&cluster);

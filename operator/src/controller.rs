@@ -126,6 +126,7 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
     tokio::select! {
         () = controller => {}
         () = crate::operations::run(&context) => {}
+        () = crate::blue_green::run(context.clone()) => {}
     }
     context.setup.stop_all();
     context.activator.close_all();
@@ -186,6 +187,7 @@ async fn apply_plan_to_owned_objects(
     observed: &ObservedCluster,
     mut plan: ReconcilePlan,
 ) -> Result<ReconcileOutcome, ReconcileError> {
+    plan::inherited_endpoints::yield_endpoints(spec, observed, &mut plan);
     let conflicts = ownership::restrict_plan_to_owned_objects(context, at, spec, observed, &mut plan).await?;
     Ok(ReconcileOutcome { conflicts, ..apply::apply(context, at, plan, spec, observed).await? })
 }

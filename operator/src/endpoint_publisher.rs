@@ -5,7 +5,8 @@
 //! Invariants:
 //! - The endpoint moves only to a writer with a newer epoch than the published one. The update requires the
 //!   `resourceVersion` from which the epoch was read, so a replica with stale information can never win.
-//! - Each failover causes one write of one EndpointSlice, however many replicas observe it.
+//! - Each failover causes one write of one EndpointSlice, however many replicas observe it. A cluster that has
+//!   inherited a cluster endpoint in a blue/green switchover has two, and the inherited one comes first.
 //! - The spec is not read and nothing else is written first, so neither an invalid spec nor a rejected label
 //!   can delay the switch.
 
@@ -28,6 +29,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::blue_green::role::ANNOTATION_MIRRORS;
 use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod, owner_uid};
 use crate::context::{Context, FIELD_MANAGER};
 use crate::controller::build::{
@@ -53,11 +55,13 @@ struct DesiredWriterEndpoint {
     owner: OwnerCluster,
     writer: EndpointBackend,
     epoch: u64,
+    /// The Service that mirrors the cluster endpoint.
+    inherited_service: Option<String>,
 }
 
-/// The writer that the cluster endpoint was last confirmed to point to, and its cached EndpointSlice at that
+/// The writer that the cluster endpoint was last confirmed to point to, and its cached EndpointSlices at that
 /// time. The slice's generation would not be enough: it stays the same when auto-pause removes its annotation.
-type LastPublishedEndpoint = (DesiredWriterEndpoint, Option<ObservedChild>);
+type LastPublishedEndpoint = (DesiredWriterEndpoint, Vec<ObservedChild>);
 
 #[derive(Debug, thiserror::Error)]
 enum EndpointPublishError {
@@ -97,7 +101,8 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
             verified.remove(&next);
             continue;
         };
-        if verified.get(&next) != Some(&(now, cached_slice(&context, &next))) {
+        let slices = cached_slices(&context, &next, &now);
+        if verified.get(&next) != Some(&(now, slices)) {
             busy.insert(next.clone(), false);
             let context = context.clone();
             tasks.spawn(async move { (next.clone(), publish_with_retry(&context, &next).await) });
@@ -112,9 +117,17 @@ async fn publish_with_retry(context: &Context, at: &ClusterRef) -> Option<LastPu
     let (mut retry, mut api_timeout) = (RETRY_DELAY_MIN, API_TIMEOUT_MIN);
     loop {
         // Recompute on every attempt, because the writer may have changed.
-        let (desired, slice) = (desired_endpoint(context, at)?, cached_slice(context, at));
-        match try_publish(context, at, &desired, api_timeout).await {
-            Ok(true) => return Some((desired, slice)),
+        let desired = desired_endpoint(context, at)?;
+        let (slices, mut published) = (cached_slices(context, at, &desired), Ok(true));
+        for service in desired.services() {
+            // A failure for one Service must not hold back the other.
+            let result = try_publish(context, at, &desired, &service, api_timeout).await;
+            if matches!(published, Ok(true)) {
+                published = result;
+            }
+        }
+        match published {
+            Ok(true) => return Some((desired, slices)),
             // The EndpointSlice was modified concurrently, so retry immediately.
             Ok(false) => {}
             Err(error) => {
@@ -141,20 +154,20 @@ async fn try_publish(
     context: &Context,
     at: &ClusterRef,
     desired: &DesiredWriterEndpoint,
+    name: &str,
     api_timeout: Duration,
 ) -> Result<bool, EndpointPublishError> {
     let slices: Api<EndpointSlice> = Api::namespaced(context.client.clone(), &at.namespace);
-    let name = desired.cluster.cluster_endpoint();
-    let existing = with_timeout(api_timeout, slices.get_opt(&name)).await?;
+    let existing = with_timeout(api_timeout, slices.get_opt(name)).await?;
     if !is_outdated(existing.as_ref(), desired) {
         return Ok(true);
     }
-    let mut object = desired.to_endpoint_slice();
+    let mut object = desired.to_endpoint_slice(name);
     let written = match existing {
         Some(existing) => {
             object.body["metadata"]["resourceVersion"] = json!(existing.resource_version());
             let parameters = PatchParams::apply(FIELD_MANAGER).force();
-            with_timeout(api_timeout, slices.patch(&name, &parameters, &Patch::Apply(&object.body))).await
+            with_timeout(api_timeout, slices.patch(name, &parameters, &Patch::Apply(&object.body))).await
         }
         None => {
             let parameters =
@@ -165,6 +178,7 @@ async fn try_publish(
         }
     };
     match written {
+        Ok(_) if desired.inherited_service.as_deref() == Some(name) => Ok(true),
         Ok(_) => {
             report_writer_change(context, desired).await;
             Ok(true)
@@ -229,33 +243,35 @@ fn is_outdated(existing: Option<&EndpointSlice>, desired: &DesiredWriterEndpoint
 }
 
 impl DesiredWriterEndpoint {
-    fn to_endpoint_slice(&self) -> DesiredObject {
+    fn services(&self) -> Vec<String> {
+        self.inherited_service.clone().into_iter().chain([self.cluster.cluster_endpoint()]).collect()
+    }
+
+    fn to_endpoint_slice(&self, service: &str) -> DesiredObject {
         let (backends, ipv6) = (std::slice::from_ref(&self.writer), self.writer.address.is_ipv6());
-        endpoint_slice(
-            &self.cluster,
-            &self.owner,
-            &self.cluster.cluster_endpoint(),
-            backends,
-            Some(self.epoch),
-            ipv6,
-        )
+        endpoint_slice(&self.cluster, &self.owner, service, backends, Some(self.epoch), ipv6)
     }
 }
 
-fn cached_slice(context: &Context, at: &ClusterRef) -> Option<ObservedChild> {
-    let name = ClusterName::new(&at.name)?.cluster_endpoint();
-    context.children.for_cluster(at).remove(&ChildRef { kind: ChildKind::EndpointSlice, name })
+fn cached_slices(context: &Context, at: &ClusterRef, desired: &DesiredWriterEndpoint) -> Vec<ObservedChild> {
+    let mut children = context.children.for_cluster(at);
+    let slice = |name| children.remove(&ChildRef { kind: ChildKind::EndpointSlice, name });
+    desired.services().into_iter().filter_map(slice).collect()
 }
 
-fn desired_endpoint(context: &Context, at: &ClusterRef) -> Option<DesiredWriterEndpoint> {
+/// Returns a cluster's pods with their reported status. Their ordinals are not set.
+pub(crate) fn cached_instances(context: &Context, at: &ClusterRef) -> Vec<ObservedInstance> {
     let instance = |pod: ObservedPod| ObservedInstance {
         name: pod.name.clone(),
         ordinal: 0,
         node: context.nodes.get(&pod.uid),
         pod: Some(pod),
     };
-    let instances: Vec<_> = context.pods.for_cluster(at).into_values().map(instance).collect();
-    compute_desired_endpoint(at, &context.children.for_cluster(at), &instances)
+    context.pods.for_cluster(at).into_values().map(instance).collect()
+}
+
+fn desired_endpoint(context: &Context, at: &ClusterRef) -> Option<DesiredWriterEndpoint> {
+    compute_desired_endpoint(at, &context.children.for_cluster(at), &cached_instances(context, at))
 }
 
 /// Returns the newest writer of a single-master cluster whose cluster endpoint Service exists, unless the cluster
@@ -291,8 +307,14 @@ fn compute_desired_endpoint(
         return None;
     }
     let writer = EndpointBackend::from_pod(writer.pod.as_ref()?)?;
+    let is_inherited = |(child, service): &(&ChildRef, &ObservedChild)| {
+        child.kind == ChildKind::Service
+            && service.owner.as_ref() == Some(&uid)
+            && service.annotations.get(ANNOTATION_MIRRORS).is_some_and(|suffix| suffix == "cluster")
+    };
+    let inherited_service = children.iter().find(is_inherited).map(|(child, _)| child.name.clone());
     let owner = OwnerCluster { namespace: at.namespace.clone(), name: at.name.clone(), uid };
-    Some(DesiredWriterEndpoint { cluster, owner, writer, epoch })
+    Some(DesiredWriterEndpoint { cluster, owner, writer, epoch, inherited_service })
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 mod args;
 mod backtrack;
+mod blue_green;
 mod client;
 mod clone;
 mod cluster;
@@ -38,6 +39,7 @@ use clap_complete::Shell;
 
 use args::{PluginArgs, PluginCommand};
 use client::Kubectl;
+pub(crate) use clone::clone_spec;
 use error::PluginError;
 
 /// The executable name under which the binary acts as the plugin.
@@ -91,6 +93,7 @@ fn run_command(
         PluginCommand::Verify(args) => verify::verify(kubectl, cluster, &args),
         PluginCommand::Upgrade { image, .. } => upgrade::upgrade(kubectl, cluster, image.as_deref()),
         PluginCommand::UpgradeCheck { output, .. } => upgrade_check::upgrade_check(kubectl, cluster, output),
+        PluginCommand::BlueGreen(command) => blue_green::run(kubectl, cluster, command),
         PluginCommand::Replace { node, .. } => replace_volume::replace_storage_node(kubectl, cluster, &node),
         PluginCommand::Connect { instance, arguments, .. } => {
             connect::connect(kubectl, cluster, instance.as_ref(), &arguments)

@@ -5,6 +5,7 @@
 
 mod activator;
 mod aws;
+mod blue_green;
 mod child_cache;
 mod consoles;
 mod context;
@@ -59,7 +60,7 @@ struct OperatorArgs {
 enum OperatorCommand {
     /// Print the AuroraCluster CustomResourceDefinition as JSON, which is also valid YAML.
     Crd {
-        /// Print a List with the definitions of AuroraCluster, AuroraSnapshot and AuroraBacktrack.
+        /// Print a List with the definitions of AuroraCluster, AuroraSnapshot, AuroraBacktrack and AuroraBlueGreen.
         #[arg(long)]
         all: bool,
     },
@@ -133,7 +134,7 @@ enum OperatorError {
     Aws(#[source] aws::AwsError),
     #[error("leader election failed")]
     Election(#[source] election::ElectionError),
-    #[error("failed to resume the paused clusters")]
+    #[error("failed to prepare the removal of the operator")]
     Uninstall(#[source] uninstall::UninstallError),
 }
 
@@ -186,6 +187,7 @@ fn print_crd(all: bool) -> std::io::Result<()> {
 
 async fn prepare_uninstall(namespace: Option<&str>) -> Result<(), OperatorError> {
     let client = connect().await.map_err(|error| OperatorError::Client(Box::new(error)))?;
+    uninstall::require_no_deployments(&client, namespace).await.map_err(OperatorError::Uninstall)?;
     uninstall::resume_clusters(&client, namespace).await.map_err(OperatorError::Uninstall)
 }
 

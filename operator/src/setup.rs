@@ -1,4 +1,5 @@
-//! Applies the parts of a spec that need SQL: the import, the databases, the users and the init SQL scripts.
+//! Applies the parts of a spec that need SQL: the import, the databases, the users, the init SQL scripts and
+//! the source of replication.
 //!
 //! SQL can take minutes, so it does not run inside a reconciliation. The controller plans a [`SetupTask`] and
 //! hands it to the cluster's worker, and a later reconciliation observes the worker's [`SetupReport`].
@@ -16,6 +17,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use crds::conditions::{ConditionReason, ConditionType};
+use crds::replication::ValidatedReplication;
 use crds::setup::{ImportProgress, SetupSpec};
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -45,6 +47,8 @@ pub(crate) struct SetupTask {
     pub(crate) completed_scripts: BTreeSet<String>,
     pub(crate) completed_import: Option<ImportProgress>,
     pub(crate) manages_users: bool,
+    pub(crate) replication: Option<ValidatedReplication>,
+    pub(crate) manages_replication: bool,
     pub(crate) import_job: Option<Value>,
     /// The Secrets to create for users without `passwordSecretKeyRef`, by user name, without their passwords.
     pub(crate) user_secrets: HashMap<String, Value>,
@@ -68,6 +72,8 @@ pub(crate) struct SetupReport {
     pub(crate) interruption: Option<String>,
     pub(crate) completed_scripts: BTreeSet<String>,
     pub(crate) import: Option<ImportProgress>,
+    /// The `spec.replication` that the worker last tried to apply, and the result.
+    pub(crate) replication: Option<(Option<ValidatedReplication>, StepState)>,
     /// The name and the hash of the script that last stopped at an error, and the instance on which it did.
     pub(crate) failed_script: Option<([String; 2], SetupTarget)>,
 }

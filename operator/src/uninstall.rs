@@ -1,4 +1,5 @@
 //! The `prepare-uninstall` command, which resumes the auto-paused clusters, because only the operator can do that.
+//! It fails while a blue/green deployment exists, which nothing else could complete or delete.
 //!
 //! Helm runs the command before it deletes anything. The operator's own shutdown would be too late, because Helm
 //! deletes its permissions together with its Deployment.
@@ -6,6 +7,7 @@
 use std::time::{Duration, Instant};
 
 use crds::auto_pause::AutoPauseStage;
+use crds::blue_green::AuroraBlueGreen;
 use crds::cluster::AuroraCluster;
 use crds::names::ANNOTATION_RESUME;
 use kube::api::{ListParams, Patch, PatchParams};
@@ -28,6 +30,27 @@ pub(crate) enum UninstallError {
         "these clusters have not resumed, and would be unreachable without the operator: {0}. To uninstall anyway, pass --no-hooks to Helm"
     )]
     StillPaused(String),
+    #[error(
+        "these AuroraBlueGreen resources need the operator: {0}. Delete them first, or pass --no-hooks to Helm"
+    )]
+    HasDeployments(String),
+}
+
+pub(crate) async fn require_no_deployments(
+    client: &Client,
+    namespace: Option<&str>,
+) -> Result<(), UninstallError> {
+    let deployments: Api<AuroraBlueGreen> =
+        namespace.map_or_else(|| Api::all(client.clone()), |name| Api::namespaced(client.clone(), name));
+    let deployments = match deployments.list_metadata(&ListParams::default()).await {
+        // The CRD is not installed, or the role predates it.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(()),
+        listed => listed.map_err(|error| UninstallError::Kubernetes(Box::new(error)))?,
+    };
+    let names =
+        deployments.iter().map(|one| format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any()));
+    let names: Vec<String> = names.collect();
+    if names.is_empty() { Ok(()) } else { Err(UninstallError::HasDeployments(names.join(", "))) }
 }
 
 pub(crate) async fn resume_clusters(client: &Client, namespace: Option<&str>) -> Result<(), UninstallError> {

@@ -43,6 +43,9 @@ spec:
   {{- with .Values.bootstrap }}
   bootstrap: {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- with .Values.replication }}
+  replication: {{- toYaml . | nindent 4 }}
+  {{- end }}
   instances: {{ .Values.instances }}
   {{- with .Values.promotionTiers }}
   promotionTiers: {{- toYaml . | nindent 4 }}

@@ -25,12 +25,16 @@ metadata:
 rules:
   - apiGroups: [borealis.dev]
     resources: [auroraclusters]
-    verbs: [get, list, watch, patch]        # patch: to remove handled annotations and to record spec.image
+    # create: for the green side of a deployment; patch: to remove handled annotations and to record spec.image
+    verbs: [get, list, watch, create, patch]
+  - apiGroups: [borealis.dev]
+    resources: [aurorabluegreens]
+    verbs: [get, list, watch, patch]        # patch: to set the finalizer
   - apiGroups: [borealis.dev]
     resources: [aurorasnapshots, aurorabacktracks]
     verbs: [list, watch]
   - apiGroups: [borealis.dev]
-    resources: [auroraclusters/status, aurorasnapshots/status, aurorabacktracks/status]
+    resources: [auroraclusters/status, aurorasnapshots/status, aurorabacktracks/status, aurorabluegreens/status]
     verbs: [patch]
   - apiGroups: [apps]
     resources: [statefulsets]

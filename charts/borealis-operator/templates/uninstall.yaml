@@ -1,7 +1,7 @@
 {{- /* `helm template` leaves the hook out, because `kubectl apply` would run it as an ordinary Job. Only a real
 installation knows the kinds of the API server. */}}
 {{- if .Capabilities.APIVersions.Has "batch/v1/Job" }}
-# Resumes the auto-paused clusters, which would be unreachable without the operator.
+# Resumes the auto-paused clusters, which would be unreachable without the operator. Fails while an AuroraBlueGreen exists.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -46,7 +46,7 @@ pub(crate) use endpoint_slice::{
 pub(crate) use secret::{
     DEFAULT_ADMIN_USER, GeneratedCredentials, credentials_secret, credentials_secret_name, read_secret_value,
 };
-pub(crate) use service::ANNOTATION_NODE_PORT;
+pub(crate) use service::{ANNOTATION_NODE_PORT, selectorless_service};
 pub(crate) use workload::ANNOTATION_AWAITS_SETUP;
 
 /// The `AuroraCluster` that owns the generated objects.

@@ -34,6 +34,7 @@ use super::volume_snapshots::{self, ObservedVolumeSnapshots, SourceVolumeSnapsho
 use super::volumes::{self, ObservedVolumes};
 use super::{node_tls, provisioning, source_cluster};
 use crate::activator::ObservedActivator;
+use crate::blue_green::role::BlueGreenRole;
 use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod};
 use crate::context::{AppliedObjects, Context, ReconcileCache};
 use crate::deletion_protection::ProtectionPolicyState;
@@ -113,6 +114,7 @@ pub(crate) struct ObservedCluster {
     pub(crate) operations: ObservedOperations,
     /// What the worker for the import, the databases, the users and the scripts has reported.
     pub(crate) setup: crate::setup::SetupReport,
+    pub(crate) role: BlueGreenRole,
     /// Whether reconciliation is paused by an annotation.
     pub(crate) paused: bool,
     /// Whether an annotation asks to resume the cluster from auto-pause.
@@ -376,6 +378,7 @@ pub(super) async fn observe_running_state(
         operations: ObservedOperations::default(),
         setup: context.setup.report(at, &uid),
         paused: cluster.annotations().get(ANNOTATION_PAUSED).is_some_and(|text| text != "false"),
+        role: BlueGreenRole::of(cluster),
         resume_requested: cluster.annotations().contains_key(ANNOTATION_RESUME),
         activator: None,
         instances,

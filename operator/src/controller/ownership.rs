@@ -84,7 +84,7 @@ fn targets_with_unverified_owner(
 ) -> Vec<ChildRef> {
     // Also check the cluster endpoint's EndpointSlice. The `publisher` task writes it outside the plan, and
     // cannot report a name conflict itself.
-    let published = (desired.mode == ClusterMode::SingleMaster)
+    let published = (desired.mode == ClusterMode::SingleMaster && !observed.role.has_lost_own_endpoints())
         .then(|| ChildRef { kind: ChildKind::EndpointSlice, name: desired.name.cluster_endpoint() });
     let mut all: Vec<ChildRef> = plan.steps.iter().flat_map(step_targets).chain(published).collect();
     all.retain(|child| !observed.owns(child));

@@ -16,6 +16,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod endpoints;
 mod failover;
 pub(crate) mod image;
+pub(crate) mod inherited_endpoints;
 mod node_ports;
 pub(crate) mod node_tls;
 pub(crate) mod operations;
@@ -180,6 +181,7 @@ pub(crate) fn plan(
     let orphans = find_obsolete_children(observed, &objects, desired);
     steps
         .extend(objects.into_iter().filter(|object| needs_apply(observed, object)).map(ReconcileStep::Apply));
+    steps.extend(inherited_endpoints::steps(desired, observed));
     steps.extend(orphans.into_iter().map(ReconcileStep::Delete));
     steps.extend(volumes::steps(desired, observed));
     steps.extend(
@@ -257,7 +259,11 @@ fn find_obsolete_children(
             objects.iter().any(|object| object.child == *child)
         }
     };
-    observed.children.keys().filter(|child| observed.owns(child) && !is_desired(child)).cloned().collect()
+    let is_obsolete = |child: &&ChildRef| {
+        observed.owns(child)
+            && inherited_endpoints::counterpart(observed, child).is_some_and(|own| !is_desired(&own))
+    };
+    observed.children.keys().filter(is_obsolete).cloned().collect()
 }
 
 #[cfg(test)]

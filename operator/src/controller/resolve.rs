@@ -42,6 +42,7 @@ pub(crate) fn resolve(
         // Endpoints are closed only from the start, so a cluster that has served, in any release, keeps serving.
         awaits_setup: spec.setup != SetupSpec::default()
             && !is_initialized(&observed.status)
+            && !observed.role.suspends_setup()
             && observed.awaits_setup().unwrap_or(true),
         auto_pause: auto_pause::stage(&spec, observed),
         bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),

@@ -14,6 +14,7 @@ mod parameters;
 mod pending_changes;
 mod protection;
 mod ready_gates;
+pub(crate) mod replication;
 pub(crate) mod setup;
 mod snapshots;
 mod tables;
@@ -175,6 +176,8 @@ fn feature_conditions(
         setup::condition(desired, observed, ConditionType::DatabasesApplied),
         setup::condition(desired, observed, ConditionType::UsersApplied),
         setup::condition(desired, observed, ConditionType::InitSQLApplied),
+        replication::condition(desired, observed),
+        replication::replaced_condition(observed),
         backup::condition(desired, observed),
         snapshots::condition(desired, observed, outcome),
         parameters::warning_condition(desired, observed),
@@ -407,14 +410,18 @@ fn epoch_to_i64(epoch: u64) -> i64 {
 }
 
 fn endpoints(desired: &ValidatedCluster, observed: &ObservedCluster) -> EndpointsStatus {
+    if observed.role.has_lost_own_endpoints() {
+        return EndpointsStatus::default();
+    }
+    let public = observed.role.current_inherited_name().unwrap_or(&desired.name);
     let (domain, namespace) = (&observed.cluster_domain, &observed.owner.namespace);
     let address = |service: &str| format!("{}:{MYSQL_PORT}", domain.host(service, namespace));
     let single = desired.mode == ClusterMode::SingleMaster;
-    let names = (0..desired.instances).map(|ordinal| desired.name.instance(ordinal));
+    let instance = |ordinal| (desired.name.instance(ordinal), address(&public.instance(ordinal)));
     EndpointsStatus {
-        cluster: single.then(|| address(&desired.name.cluster_endpoint())),
-        reader: single.then(|| address(&desired.name.reader_endpoint())),
-        instances: names.map(|name| (name.clone(), address(&name))).collect::<BTreeMap<_, _>>(),
+        cluster: single.then(|| address(&public.cluster_endpoint())),
+        reader: single.then(|| address(&public.reader_endpoint())),
+        instances: (0..desired.instances).map(instance).collect(),
     }
 }
 
@@ -539,6 +546,7 @@ pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterSt
     name_conflicts::emit_events(old, new, &mut emit);
     parameters::emit_events(old, new, &mut emit);
     tables::emit_events(old, new, &mut emit);
+    replication::emit_events(old, new, &mut emit);
     protection::emit_events(old, new, &mut emit);
     if let (false, true) = changed(ConditionType::Ready) {
         let text = format!(

@@ -28,7 +28,7 @@ fn instances(roles: &str, owner: &str) -> Vec<ObservedInstance> {
 }
 
 fn published(desired: &DesiredWriterEndpoint) -> EndpointSlice {
-    serde_json::from_value(desired.to_endpoint_slice().body).expect("it is an EndpointSlice")
+    serde_json::from_value(desired.to_endpoint_slice("shop-cluster").body).expect("it is an EndpointSlice")
 }
 
 fn endpoint_for(writer: &str, epoch: u64) -> DesiredWriterEndpoint {
@@ -38,7 +38,7 @@ fn endpoint_for(writer: &str, epoch: u64) -> DesiredWriterEndpoint {
     let pod = observed.instances[ordinal].pod.as_ref().expect("it has a pod");
     let writer = EndpointBackend::from_pod(pod).expect("it has an address");
     let owner = OwnerCluster { namespace: "prod".into(), name: "shop".into(), uid: "uid".into() };
-    DesiredWriterEndpoint { cluster: shop(|_| {}).name, owner, writer, epoch }
+    DesiredWriterEndpoint { cluster: shop(|_| {}).name, owner, writer, epoch, inherited_service: None }
 }
 
 #[test]

@@ -9,6 +9,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use crds::target_time::TargetTime;
 
+use super::blue_green::BlueGreenCommand;
 use super::faults::FaultCommand;
 use super::{port_forward, test, verify, watch};
 
@@ -182,6 +183,9 @@ pub(super) enum PluginCommand {
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: OutputFormat,
     },
+    /// Test a change on a copy that follows the cluster, and then switch over to that copy.
+    #[command(subcommand)]
+    BlueGreen(BlueGreenCommand),
     /// Upgrade a cluster to another image with a rolling update, and show the progress.
     #[command(override_usage = "kubectl aurora upgrade [OPTIONS] [CLUSTER]")]
     Upgrade {
@@ -311,6 +315,7 @@ impl PluginCommand {
             | PluginCommand::Verify(verify::VerifyArgs { name, .. })
             | PluginCommand::Snapshots { name, delete: false, .. } => name.take(),
             PluginCommand::Test(args) => args.name.take(),
+            PluginCommand::BlueGreen(command) => command.take_cluster_argument(),
             PluginCommand::Clone { name, second, .. }
             | PluginCommand::Snapshot { name, second }
             | PluginCommand::Replace { node: name, second }

@@ -80,7 +80,7 @@ fn require_unused_name(kubectl: &Kubectl, name: &str) -> Result<(), PluginError>
 }
 
 /// Returns the clone's spec: that of the source, without the fields that apply only to the source.
-fn clone_spec(source: &AuroraCluster, name: &str, bootstrap: BootstrapSpec) -> AuroraClusterSpec {
+pub(crate) fn clone_spec(source: &AuroraCluster, name: &str, bootstrap: BootstrapSpec) -> AuroraClusterSpec {
     let mut endpoints = source.spec.endpoints.clone();
     let lists = endpoints.values_mut().flat_map(|one| one.instances.iter_mut().chain(&mut one.except));
     for instance in lists.flatten() {
@@ -96,6 +96,7 @@ fn clone_spec(source: &AuroraCluster, name: &str, bootstrap: BootstrapSpec) -> A
         endpoints,
         service: service.unwrap_or_default(),
         backup: None,
+        replication: None,
         promotion_tiers: Default::default(),
         credentials: Default::default(),
         deletion_protection: false,

@@ -27,32 +27,42 @@ impl OperationState {
         OperationState { phase, reason, message: message.into() }
     }
 
-    /// Flux and other users of the kstatus library read the conditions `Reconciling` and `Stalled`.
     fn into_status(self, old: &OperationStatus, generation: Option<i64>, now: Timestamp) -> OperationStatus {
         let observed_generation = generation.unwrap_or_default();
-        let states = [
-            ("Ready", self.phase == OperationPhase::Completed),
-            ("Reconciling", matches!(self.phase, OperationPhase::Pending | OperationPhase::Running)),
-            ("Stalled", matches!(self.phase, OperationPhase::Failed | OperationPhase::Deleted)),
-        ];
-        let conditions = states.map(|(kind, state)| {
-            let status = if state { "True" } else { "False" };
-            let before = old.conditions.iter().find(|one| one.condition_type == kind && one.status == status);
-            Condition {
-                condition_type: kind.to_owned(),
-                status: status.to_owned(),
-                reason: self.reason.to_string(),
-                message: self.message.clone(),
-                last_transition_time: before
-                    .map_or_else(|| format!("{now:.0}"), |before| before.last_transition_time.clone()),
-                observed_generation,
-            }
-        });
-        OperationStatus { observed_generation, phase: self.phase, conditions: conditions.into() }
+        let is_stalled = matches!(self.phase, OperationPhase::Failed | OperationPhase::Deleted);
+        let (states, cause) =
+            ((self.phase == OperationPhase::Completed, is_stalled), (self.reason.to_string(), self.message));
+        let conditions = progress_conditions(states, cause, &old.conditions, observed_generation, now);
+        OperationStatus { observed_generation, phase: self.phase, conditions }
     }
 }
 
-fn find_condition(cluster: &AuroraCluster, kind: ConditionType) -> Option<&Condition> {
+/// Returns `Ready`, and the conditions `Reconciling` and `Stalled` that Flux and other users of the kstatus library read.
+pub(crate) fn progress_conditions(
+    (is_ready, is_stalled): (bool, bool),
+    (reason, message): (String, String),
+    old: &[Condition],
+    observed_generation: i64,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let states = [("Ready", is_ready), ("Reconciling", !is_ready && !is_stalled), ("Stalled", is_stalled)];
+    let conditions = states.map(|(kind, state)| {
+        let status = if state { "True" } else { "False" };
+        let before = old.iter().find(|one| one.condition_type == kind && one.status == status);
+        Condition {
+            condition_type: kind.to_owned(),
+            status: status.to_owned(),
+            reason: reason.clone(),
+            message: message.clone(),
+            last_transition_time: before
+                .map_or_else(|| format!("{now:.0}"), |before| before.last_transition_time.clone()),
+            observed_generation,
+        }
+    });
+    conditions.into()
+}
+
+pub(crate) fn find_condition(cluster: &AuroraCluster, kind: ConditionType) -> Option<&Condition> {
     cluster.status.as_ref()?.conditions.iter().find(|one| one.condition_type == kind.to_string())
 }
 

@@ -8,6 +8,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use mysql::Conn;
+use node_api::MYSQL_PORT;
+use node_api::replication::{SourceConnection, SourceTls};
 use node_mysql_client::{CONNECT_TIMEOUT, ConnectionBuilder, TlsPolicy};
 use node_setup::sql::{SqlError, execute};
 use rustls::pki_types::pem::PemObject;
@@ -22,7 +24,7 @@ const SESSION_SETTINGS: &str =
     "SET NAMES utf8mb4, autocommit = 1, wait_timeout = 120, max_execution_time = 0";
 
 /// The contents of a Secret with credentials. It has no `Debug`, so that it cannot be logged.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Credentials {
     pub(crate) user: String,
     pub(crate) password: String,
@@ -39,6 +41,18 @@ impl Credentials {
             ca_certificates: value("ca.crt"),
             server_certificate: value("tls.crt"),
         })
+    }
+
+    /// Returns the CA of the instances' certificate. Without a certificate in the Secret, they generate their own.
+    fn server_ca(&self) -> Option<String> {
+        self.server_certificate.as_ref().and(self.ca_certificates.clone())
+    }
+
+    /// Returns how a replica logs in to the cluster at `host`. A user's certificate may not cover that name.
+    pub(crate) fn source_connection(&self, host: String) -> SourceConnection {
+        let (user, password, ca) = (self.user.clone(), self.password.clone(), self.server_ca());
+        let tls = if ca.is_some() { SourceTls::VerifyCA } else { SourceTls::Required };
+        SourceConnection { host, port: MYSQL_PORT, user, password, tls, ca }
     }
 
     pub(crate) fn certificate_covers_loopback(&self) -> bool {
@@ -73,21 +87,22 @@ impl Connector {
         Ok((Connector { relay, credentials }, task))
     }
 
-    /// Opens a session with the server's default SQL mode. This call blocks.
-    pub(crate) fn connect_for_script(&self) -> Result<Conn, SqlError> {
+    /// Returns the options for a session of the background task with this name.
+    pub(crate) fn builder(&self, task: &str) -> ConnectionBuilder {
         let credentials = &self.credentials;
-        let ca_certificates =
-            credentials.server_certificate.as_ref().and(credentials.ca_certificates.clone());
-        let tls = match ca_certificates {
+        let tls = match credentials.server_ca() {
             None => TlsPolicy::Required,
             Some(pem) if credentials.certificate_covers_loopback() => TlsPolicy::VerifyIdentity(Some(pem)),
             Some(pem) => TlsPolicy::VerifyCa(pem),
         };
-        Ok(ConnectionBuilder::tcp(&self.relay.ip().to_string(), self.relay.port(), tls)
+        ConnectionBuilder::tcp(&self.relay.ip().to_string(), self.relay.port(), tls)
             .login(&credentials.user, &credentials.password)
-            .background_task("setup")
-            .init_statements(&[SESSION_SETTINGS])
-            .connect()?)
+            .background_task(task)
+    }
+
+    /// Opens a session with the server's default SQL mode. This call blocks.
+    pub(crate) fn connect_for_script(&self) -> Result<Conn, SqlError> {
+        Ok(self.builder("setup").init_statements(&[SESSION_SETTINGS]).connect()?)
     }
 
     /// Opens a session for statements that the operator writes, whose quoting depends on the SQL mode.

@@ -1,5 +1,5 @@
-//! One pass over the steps of a setup: the import, the databases, the users and the scripts. A step that has
-//! nothing to do writes nothing.
+//! One pass over the steps of a setup: the import, the databases, the users, the scripts and replication.
+//! A step that has nothing to do writes nothing.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -12,16 +12,17 @@ use crds::conditions::ConditionType::{self, DatabasesApplied, Imported, InitSQLA
 use crds::setup::InitScript;
 use mysql::Conn;
 use node_api::MYSQL_PORT;
-use node_setup::databases;
+use node_api::replication::ReplicationCommand;
 use node_setup::init_sql::{self, ScriptError, script_source};
 use node_setup::sql::SqlError;
 use node_setup::users::{self, UserError};
+use node_setup::{databases, replication};
 use parking_lot::Mutex;
 
 use super::connection::Connector;
 use super::sources::{SourceError, Sources};
 use super::worker::Reporter;
-use super::{SetupTask, import, import_job};
+use super::{SetupTask, StepState, import, import_job};
 
 /// Maximum number of failures that a condition's message lists.
 const FAILURES_SHOWN_MAX: usize = 5;
@@ -60,7 +61,7 @@ pub(super) async fn run(
         users = pass.apply_users().await?;
     }
     pass.report_users(&users);
-    Ok(())
+    pass.apply_replication().await
 }
 
 #[derive(Default)]
@@ -185,6 +186,45 @@ impl Pass<'_> {
             }
         }
         Ok(failures)
+    }
+
+    async fn apply_replication(&self) -> Result<(), Interruption> {
+        if self.task.manages_replication {
+            let (reason, message) = self.send_replication_source().await?;
+            let applied = (self.task.replication.clone(), StepState { reason, message });
+            self.reporter.update(|report| report.replication = Some(applied));
+        }
+        Ok(())
+    }
+
+    async fn send_replication_source(&self) -> Result<(ConditionReason, String), Interruption> {
+        // The scripts may load the dump on which the source's log builds.
+        let has_run_scripts = {
+            let report = self.reporter.report.borrow();
+            self.task.spec.scripts.iter().all(|script| report.completed_scripts.contains(&script.name))
+        };
+        let source = match &self.task.replication {
+            None => None,
+            Some(_) if !has_run_scripts => {
+                return Ok((SetupPending, "waiting for the init SQL scripts".to_owned()));
+            }
+            Some(spec) => match self.sources.replication_source(spec).await {
+                Ok(source) => Some(source),
+                Err(SourceError::Unusable(problem)) => return Ok((SetupFailed, problem)),
+                Err(error) => return Err(error.into()),
+            },
+        };
+        let command = ReplicationCommand::ApplyManifest(source);
+        match self.with_session(move |session| replication::send(session, &command)).await? {
+            Ok(()) => Ok((SetupComplete, String::new())),
+            Err(error) if error.is_transient() => Err(error.into()),
+            // A syntax error would quote the command, which holds the password.
+            Err(SqlError::Server { code: 1064, .. }) => Ok((
+                SetupFailed,
+                "the cluster's image does not support spec.replication: upgrade it".to_owned(),
+            )),
+            Err(error) => Ok((SetupFailed, format!("failed to apply spec.replication: {error}"))),
+        }
     }
 
     fn report_users(&self, failures: &UserFailures) {

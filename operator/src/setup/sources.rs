@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
+use crds::replication::ValidatedReplication;
 use crds::setup::{InitScript, KeyReference, UserSpec};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::PostParams;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Resource, ResourceExt};
+use node_api::replication::ReplicationSource;
 use node_setup::init_sql::{LoadedScript, decode_script, script_source};
 use node_setup::users::Password;
 use serde::de::DeserializeOwned;
@@ -77,8 +79,9 @@ impl Sources {
         let secrets = scripts().filter_map(|script| Some(script.secret_key_ref.as_ref()?.name.clone()));
         let config_maps =
             scripts().filter_map(|script| Some(script.config_map_key_ref.as_ref()?.name.clone()));
+        let source = task.replication.as_ref().map(|replication| replication.secret_name.clone());
         let mut versions = ObjectVersions::new();
-        for name in passwords.chain(secrets).collect::<BTreeSet<_>>() {
+        for name in passwords.chain(secrets).chain(source).collect::<BTreeSet<_>>() {
             let found = self.api::<Secret>().get_metadata(&name).await.ok();
             versions.insert(("Secret", name), found.as_ref().map(version));
         }
@@ -94,6 +97,15 @@ impl Sources {
         let secret: Secret = self.get(name).await?;
         let credentials = Credentials::read(|key| read_secret_value(&secret, key));
         Ok((credentials.ok_or_else(|| missing_key("Secret", name, "username"))?, version(&secret)))
+    }
+
+    pub(super) async fn replication_source(
+        &self,
+        spec: &ValidatedReplication,
+    ) -> Result<ReplicationSource, SourceError> {
+        let secret: Secret = self.get(&spec.secret_name).await?;
+        spec.source(|key| read_secret_value(&secret, key))
+            .map_err(|error| SourceError::Unusable(error.to_string()))
     }
 
     pub(super) async fn script(&self, script: &InitScript) -> Result<LoadedScript, SourceError> {

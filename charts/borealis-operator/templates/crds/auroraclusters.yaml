@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "6f7b628d8d90f9ed" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "7b11f70004377dbd" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "6f7b628d8d90f9ed"
+    borealis.dev/fingerprint: "7b11f70004377dbd"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -3501,7 +3501,7 @@ spec:
                   Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
                   StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
                   Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized, SpecApplied,
-                  Backup, Snapshots, ParametersIneffective and TablesNeedRepair.
+                  Backup, Snapshots, Replicating, Replaced, ParametersIneffective and TablesNeedRepair.
                 items:
                   description: A condition describes one aspect of the resource's current state.
                   properties:
@@ -3919,6 +3919,9 @@ spec:
                         format: int64
                         type: integer
                     type: object
+                  managesReplication:
+                    description: Whether the operator has applied spec.replication, and resets the source when that field is removed.
+                    type: boolean
                   managesUsers:
                     default: false
                     description: Whether the operator manages accounts, which it locks when they are removed from spec.users.

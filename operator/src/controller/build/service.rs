@@ -67,7 +67,7 @@ pub(super) fn headless_service(
 }
 
 /// Builds a Service without a selector, whose EndpointSlice the operator manages.
-pub(super) fn selectorless_service(
+pub(crate) fn selectorless_service(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     name: String,

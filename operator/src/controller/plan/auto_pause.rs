@@ -20,10 +20,12 @@ use crds::cluster::ClusterMode;
 use crds::conditions::ConditionType;
 use crds::names::{ANNOTATION_RESUME, LABEL_EPOCH};
 use crds::validate::ValidatedCluster;
+use node_api::replication::ReplicationState;
 use node_api::{MYSQL_PORT, PauseRequest};
 
 use super::{ReconcileStep, needs_apply, settings};
 use crate::activator::ActivatorRoutes;
+use crate::blue_green::role::BlueGreenRole;
 use crate::child_cache::{ChildKind, ChildRef};
 use crate::controller::build::{ANNOTATION_ACTIVATOR, DesiredObject, activator_slice};
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
@@ -115,6 +117,14 @@ fn obstacle(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<&'
         || !settings::steps(desired, observed).is_empty();
     if observed.paused {
         Some("reconciliation is paused")
+    } else if observed.role != BlueGreenRole::default() {
+        // The activator holds only the Services that are named after the cluster.
+        Some("the cluster has taken part in a blue/green deployment")
+    } else if statuses
+        .clone()
+        .any(|status| status.replication.as_ref().is_some_and(|it| it.state != ReplicationState::Stopped))
+    {
+        Some("the cluster replicates from a source")
     } else if !settings::rejected_parameters(desired, observed).is_empty() {
         // Only running instances report them, and they would prevent the instances from starting again.
         Some("some parameters were rejected")

@@ -13,7 +13,7 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use node_api::Role;
 
-use super::{ReconcileStep, auto_pause, needs_apply};
+use super::{ReconcileStep, auto_pause, inherited_endpoints, needs_apply};
 use crate::child_cache::{ChildKind, ChildRef, ObservedPod};
 use crate::controller::build::{ANNOTATION_WRITER, EndpointBackend, endpoint_slice};
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
@@ -50,7 +50,8 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
 pub(crate) fn are_published(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
     let is_published =
         |(writer, epoch)| is_published_writer(&published_writer(desired, observed), writer, epoch);
-    !awaits_setup(observed) && observed.writer(desired).is_none_or(is_published)
+    observed.role.has_lost_own_endpoints()
+        || (!awaits_setup(observed) && observed.writer(desired).is_none_or(is_published))
 }
 
 fn awaits_setup(observed: &ObservedCluster) -> bool {
@@ -74,7 +75,8 @@ fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -
             plan_endpoint_slices(desired, observed, None)
         };
     };
-    if !awaits_setup(observed) && !is_published_writer(&published, writer, epoch) {
+    let has_cluster_endpoint = !awaits_setup(observed) && !observed.role.has_lost_own_endpoints();
+    if has_cluster_endpoint && !is_published_writer(&published, writer, epoch) {
         // Wait until the `publisher` task has pointed the cluster endpoint at the new writer. That update
         // triggers the next reconciliation.
         return vec![];
@@ -132,24 +134,26 @@ fn plan_endpoint_slices(
     let (mut steps, is_open) = (vec![], !awaits_setup(observed));
     if desired.mode == ClusterMode::SingleMaster {
         let own = observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
-        steps.extend(plan_reader_slice(desired, observed, writer).filter(|_| is_open));
-        steps.extend(own.filter_map(|instance| plan_instance_slice(desired, observed, instance, writer)));
+        steps.extend(plan_reader_slice(desired, observed, writer).into_iter().filter(|_| is_open));
+        steps.extend(own.flat_map(|instance| plan_instance_slice(desired, observed, instance, writer)));
     }
     let open = desired.endpoints.iter().filter(|_| is_open);
-    steps.extend(open.filter_map(|custom| plan_custom_slice(desired, observed, custom, writer)));
+    steps.extend(open.flat_map(|custom| plan_custom_slice(desired, observed, custom, writer)));
     steps
 }
 
-/// Returns the step that points a Service at `backends`, unless it already points there.
+/// Returns the steps that point a Service and its mirror at `backends`, unless they already point there.
 fn apply_slice_if_changed(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     service: &str,
     backends: &[EndpointBackend],
-) -> Option<ReconcileStep> {
-    let object =
-        endpoint_slice(&desired.name, &observed.owner, service, backends, None, uses_ipv6(observed)?);
-    needs_apply(observed, &object).then_some(ReconcileStep::Apply(object))
+) -> Vec<ReconcileStep> {
+    let Some(ipv6) = uses_ipv6(observed) else { return vec![] };
+    let services = inherited_endpoints::mirror_of(observed, service).into_iter().chain([service.to_owned()]);
+    let slices =
+        services.map(|name| endpoint_slice(&desired.name, &observed.owner, &name, backends, None, ipv6));
+    slices.filter(|slice| needs_apply(observed, slice)).map(ReconcileStep::Apply).collect()
 }
 
 /// Plans a custom endpoint's slice, which contains the ready instances that the endpoint includes.
@@ -158,7 +162,7 @@ fn plan_custom_slice(
     observed: &ObservedCluster,
     custom: &CustomEndpoint,
     writer: Option<&ObservedInstance>,
-) -> Option<ReconcileStep> {
+) -> Vec<ReconcileStep> {
     let chosen = observed.instances.iter().filter(|instance| {
         let writes = writer.is_some_and(|writer| writer.name == instance.name);
         instance.ordinal < desired.instances
@@ -178,7 +182,7 @@ fn plan_instance_slice(
     observed: &ObservedCluster,
     instance: &ObservedInstance,
     writer: Option<&ObservedInstance>,
-) -> Option<ReconcileStep> {
+) -> Vec<ReconcileStep> {
     let is_writer = writer.is_some_and(|writer| writer.name == instance.name);
     let serves = |pod: &&ObservedPod| {
         let ready = pod.ready || instance.live_status().is_some_and(|status| status.ready);
@@ -233,7 +237,7 @@ fn plan_reader_slice(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     writer: Option<&ObservedInstance>,
-) -> Option<ReconcileStep> {
+) -> Vec<ReconcileStep> {
     let is_writer = |instance: &ObservedInstance| writer.is_some_and(|writer| writer.name == instance.name);
     let replicas = observed.instances.iter().filter(|instance| {
         let reads = instance.live_status().is_some_and(|status| status.ready && status.role == Role::Reader);
@@ -242,7 +246,10 @@ fn plan_reader_slice(
     let mut backends: Vec<EndpointBackend> =
         replicas.filter_map(|i| EndpointBackend::from_pod(i.pod.as_ref()?)).collect();
     if backends.is_empty() {
-        backends.push(EndpointBackend::from_pod(writer?.pod.as_ref()?)?);
+        let Some(writer) = writer.and_then(|writer| EndpointBackend::from_pod(writer.pod.as_ref()?)) else {
+            return vec![];
+        };
+        backends.push(writer);
     }
     apply_slice_if_changed(desired, observed, &desired.name.reader_endpoint(), &backends)
 }

@@ -21,10 +21,13 @@ pub(super) fn key_steps(desired: &ValidatedCluster, observed: &ObservedCluster) 
     let generated = desired.setup.users.iter().filter(|user| user.password_secret_key_ref.is_none());
     let users = generated.map(|user| (user.generated_secret_name(&observed.owner.name), Some(user)));
     let all = std::iter::once((desired.secret_name.clone(), None)).chain(users);
+    // Applications keep the host names that they had before a switchover.
+    let mut public = desired.clone();
+    public.name = observed.role.inherited_name.clone().unwrap_or(public.name);
     let steps = all.filter_map(|(name, user)| {
         let secret = ChildRef { kind: ChildKind::Secret, name };
         let version = observed.children.get(&secret).filter(|_| observed.owns(&secret))?.version.clone();
-        let addresses = address_keys(desired, &observed.owner.namespace, &observed.cluster_domain, user);
+        let addresses = address_keys(&public, &observed.owner.namespace, &observed.cluster_domain, user);
         let is_current = observed.applied.get(&secret) == Some(&(hash_keys(&addresses), version));
         (!is_current).then_some(ReconcileStep::UpdateSecretKeys { secret, addresses })
     });

@@ -8,6 +8,7 @@ use crds::validate::ValidatedCluster;
 use crate::context::OperatorSettings;
 use crate::controller::build;
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
+use crate::controller::status::replication::manages_replication;
 use crate::controller::status::setup::manages_users;
 use crate::setup::import::is_complete;
 use crate::setup::{SetupTarget, SetupTask};
@@ -19,7 +20,9 @@ pub(crate) fn setup_task(
     operator: &OperatorSettings,
 ) -> Option<SetupTask> {
     let (spec, manages_users) = (&desired.setup, manages_users(desired, observed));
-    if observed.paused || desired.hibernated || (*spec == SetupSpec::default() && !manages_users) {
+    let manages_replication = manages_replication(desired, observed);
+    let has_work = *spec != SetupSpec::default() || manages_users || manages_replication;
+    if observed.paused || desired.hibernated || observed.role.suspends_setup() || !has_work {
         return None;
     }
     let target = choose_target(desired, observed)?;
@@ -36,6 +39,8 @@ pub(crate) fn setup_task(
         completed_scripts: recorded.completed_scripts.into_iter().collect(),
         completed_import: recorded.import.filter(is_complete),
         manages_users,
+        replication: desired.replication.clone(),
+        manages_replication,
         import_job: spec.import.as_ref().map(import_job),
         user_secrets: generated.map(|user| (user.name.clone(), user_secret(user))).collect(),
         target,

@@ -58,6 +58,7 @@ pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
         owner: owner(),
         now: Timestamp::from_second(1_700_000_000).expect("it is a time"),
         created: None,
+        role: Default::default(),
         generation: 1,
         version: None,
         status: AuroraClusterStatus::default(),

@@ -30,7 +30,8 @@ pub(crate) fn manages_users(desired: &ValidatedCluster, observed: &ObservedClust
 
 pub(super) fn setup_status(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<SetupStatus> {
     let (spec, manages_users) = (&desired.setup, manages_users(desired, observed));
-    if *spec == SetupSpec::default() && !manages_users {
+    let manages_replication = super::replication::manages_replication(desired, observed);
+    if *spec == SetupSpec::default() && !manages_users && !manages_replication {
         return None;
     }
     let old = observed.status.setup.clone().unwrap_or_default();
@@ -46,6 +47,7 @@ pub(super) fn setup_status(desired: &ValidatedCluster, observed: &ObservedCluste
             .filter(is_complete)
             .collect(),
         manages_users,
+        manages_replication,
         import: observed.setup.import.clone().or(old.import),
     })
 }
@@ -68,7 +70,7 @@ pub(super) fn condition(
             spec.scripts.iter().all(|script| old.completed_scripts.contains(&script.name)),
         ),
     };
-    if !is_needed {
+    if !is_needed || observed.role.suspends_setup() {
         return None;
     }
     let previous = find_condition(&observed.status, kind);
