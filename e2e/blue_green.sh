@@ -8,7 +8,7 @@ apply_source_cluster() {
     users: [{name: web, grants: [{database: app, privileges: [SELECT]}]}]}' | k apply -f - >/dev/null \
     && becomes_ready shop
 }
-secret_key() { k get secret "$1" -o go-template="{{base64decode (index .data \"$2\")}}"; } # SECRET KEY
+secret_key() { k get secret "$1" -o go-template="{{base64decode (index .data \"$2\")}}"; }     # SECRET KEY
 query_at() { mysql_at "$1" "$(secret_key "$2" password)" --connect-timeout=3 -N app -e "$3"; } # SERVICE SECRET SQL
 query_shop() { query_at "${2:-shop-cluster}" shop-admin "$1"; }                                # SQL [SERVICE]
 query_follower() { query_at follower-cluster follower-admin "$1"; }
@@ -26,7 +26,10 @@ set_source_password() {
     --from-literal="ca.crt=$(secret_key shop-admin ca.crt)" --dry-run=client -o yaml | k apply -f - >/dev/null
 }
 follower_has_rows() { [ "$(query_follower 'SELECT GROUP_CONCAT(id ORDER BY id) FROM copied')" = "$1" ]; }
-follower_has_no_source() { local rows; rows=$(query_follower 'SHOW REPLICA STATUS') && [ -z "$rows" ] && replication_is '^ $'; }
+follower_has_no_source() {
+  local rows
+  rows=$(query_follower 'SHOW REPLICA STATUS') && [ -z "$rows" ] && replication_is '^ $'
+}
 
 inbound_replication() {
   local file position
@@ -66,10 +69,10 @@ endpoints_lead_to() { # CLUSTER
 }
 fails_with() { # TEXT COMMAND...
   local output
-  ! output=$("${@:2}" 2>&1) && grep -F -m 1 -- "$1" <<<"$output" || {
+  if output=$("${@:2}" 2>&1) || ! grep -F -m 1 -- "$1" <<<"$output"; then
     echo "$output"
     return 1
-  }
+  fi
 }
 # delete_random_pod SEED BLUE GREEN: deletes an instance, a storage node or the leading operator while the
 # switchover runs.
@@ -167,5 +170,13 @@ blue_green() {
   expect "another green becomes available" aurora blue-green create "$green" --timeout 3m || return
   expect "it is deleted with its deployment" aurora blue-green delete --delete-green --timeout 1m
   expect "blue still accepts writes" query_shop 'INSERT INTO borealis_e2e VALUES (0, NULL)'
+  expect "a last green becomes available" aurora blue-green create "$green" --timeout 3m || return
+  blue=$green green=$(deployment_field "$green" .status.green)
+  expect "the operator cannot be uninstalled meanwhile" fails_with "need the operator" \
+    "$target/borealis-operator" prepare-uninstall --namespace "$namespace"
+  k delete auroracluster "$blue" --cascade=foreground --timeout=90s >/dev/null
+  expect "a deployment without blue can be deleted" aurora blue-green delete --timeout 1m
+  expect "its green accepts writes with the same Secret" query_shop 'INSERT INTO borealis_e2e VALUES (-1, NULL)' "$green-cluster"
+  expect "its green is Ready" becomes_ready "$green"
   k delete secret source >/dev/null
 }

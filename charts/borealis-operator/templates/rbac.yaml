@@ -96,7 +96,8 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     # watch: to detect a password change; patch: to renew certificates and connection details. The operator reads no unrelated Secrets.
-    verbs: [get, list, watch, create, patch]
+    # delete: OpenShift requires it to hand a Secret to the green side of a deployment. The operator deletes no Secret.
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]

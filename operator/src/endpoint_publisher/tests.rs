@@ -118,3 +118,16 @@ fn writer_is_not_published_before_the_first_setup() {
     set.annotations.insert(ANNOTATION_AWAITS_SETUP.to_owned(), "true".to_owned());
     assert_eq!(compute_desired_endpoint(&cluster_ref(), &children, &instances("Wrr", "")), None);
 }
+
+#[test]
+fn inherited_cluster_endpoint_is_published_first() {
+    let mut children = children();
+    let service = |name: &str| ChildRef { kind: ChildKind::Service, name: name.to_owned() };
+    for suffix in ["0", "cluster"] {
+        let annotations = [(ANNOTATION_MIRRORS.to_owned(), suffix.to_owned())].into();
+        let inherited = ObservedChild { annotations, ..children[&service("shop-cluster")].clone() };
+        children.insert(service(&format!("old-{suffix}")), inherited);
+    }
+    let desired = compute_desired_endpoint(&cluster_ref(), &children, &instances("Wrr", "")).unwrap();
+    assert_eq!(desired.services(), ["old-cluster", "shop-cluster"]);
+}

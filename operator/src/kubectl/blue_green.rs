@@ -270,17 +270,16 @@ fn delete(
     let is_completed = status.phase == DeploymentState::SwitchoverCompleted;
     let is_requested = deployment.spec.switchover > status.switchover;
     let green = status.green.as_deref().filter(|_| delete_green);
-    let has_taken_over = |green: &str| -> Result<bool, PluginError> {
-        let clusters = kubectl.list_clusters()?;
-        Ok(clusters
-            .iter()
-            .any(|one| one.name_any() == green && BlueGreenRole::of(one).inherited_name.is_some()))
-    };
+    let clusters = kubectl.list_clusters()?;
+    let role = |name: &str| clusters.iter().find(|one| one.name_any() == name).map(BlueGreenRole::of);
+    let has_taken_over = green.and_then(role).is_some_and(|green| green.inherited_name.is_some());
+    // Another cluster may have been created with the name of a deleted blue.
+    let is_blue_in_use = role(&deployment.spec.blue).is_some_and(|blue| blue.replaced_by.is_none());
     let refusal = if status.phase == DeploymentState::SwitchoverInProgress {
         Some("a switchover is running; wait until it has ended")
-    } else if delete_old && !is_completed {
+    } else if delete_old && (!is_completed || is_blue_in_use) {
         Some("blue is still in use; --delete-old requires a completed switchover")
-    } else if delete_green && (is_completed || green.map(has_taken_over).transpose()? == Some(true)) {
+    } else if delete_green && (is_completed || has_taken_over) {
         Some("green has replaced blue; use --delete-old to delete the former blue cluster")
     } else {
         (delete_green && is_requested).then_some("a switchover is requested; set spec.switchover back first")
