@@ -71,7 +71,7 @@ fn volume_metrics(source: &InstanceHandle) -> Vec<Metric> {
         counter(
             "conflicts",
             "Transactions aborted because they conflicted with another transaction",
-            load(&volume.conflicts),
+            source.engine.conflict_count(),
         ),
         counter(
             "reproposals",

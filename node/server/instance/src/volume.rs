@@ -53,8 +53,6 @@ pub struct VolumeCounters {
     pub committed: AtomicU64,
     /// Committed transactions that shared the proposal of an earlier transaction.
     pub merged: AtomicU64,
-    /// Transactions that lost a write conflict.
-    pub conflicts: AtomicU64,
     /// Commits that were retried after a conflict with a transaction whose outcome was not yet known.
     pub reproposed: AtomicU64,
     /// Proposals that were sent through another instance, in a voting round shared with other writers.

@@ -204,7 +204,7 @@ impl SessionHost for InstanceSqlHost {
         let lock_wait_ms = u64::try_from(lock_waits.total().as_millis()).unwrap_or(u64::MAX);
         let mut all = vec![
             ("Borealis_commits", counters.committed.load(Ordering::Relaxed)),
-            ("Borealis_conflicts", counters.conflicts.load(Ordering::Relaxed)),
+            ("Borealis_conflicts", self.engine.conflict_count()),
             ("Borealis_reproposals", counters.reproposed.load(Ordering::Relaxed)),
             ("Borealis_read_indexes", counters.read_indexes.load(Ordering::Relaxed)),
             ("Borealis_block_reads", counters.blocks.load(Ordering::Relaxed)),

@@ -14,8 +14,7 @@ use bytes::BytesMut;
 use node_core::coordinator::{Millis, Proposal};
 use node_core::ids::{Incarnation, StorageId, TxnOutcome, WriterSlot};
 use node_core::instance::{
-    self, CommitError, InstanceAction, InstanceEvent, InstanceStateMachine, LogLevel, RoundSharing,
-    SessionRequest,
+    self, InstanceAction, InstanceEvent, InstanceStateMachine, LogLevel, RoundSharing, SessionRequest,
 };
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{CachedEncoding, ChangeFeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
@@ -468,12 +467,9 @@ impl VolumeDriver {
     fn respond(&self, response: instance::SessionResponse<SessionChannels>) {
         match response {
             instance::SessionResponse::Commit(session, result) => {
-                let counters = &self.shared.counters;
-                match result {
-                    Ok(_) => counters.committed.fetch_add(1, Ordering::Relaxed),
-                    Err(CommitError::Conflict(_)) => counters.conflicts.fetch_add(1, Ordering::Relaxed),
-                    Err(_) => 0,
-                };
+                if result.is_ok() {
+                    self.shared.counters.committed.fetch_add(1, Ordering::Relaxed);
+                }
                 drop(session.send(result));
             }
             instance::SessionResponse::ReadIndex(session, result) => drop(session.send(result)),
