@@ -52,6 +52,7 @@ TITLES = {
     "migrations": concurrent_migrations.TITLE,
     "binary-log": "binary log readers under writer kills, in both modes",
     "replication": "replication from MySQL under faults on both sides",
+    "blue-green": "a switchover with the blue/green plugins of AWS's JDBC and (corrected) Python wrappers, and Debezium",
 }
 
 
@@ -129,6 +130,16 @@ def run_replication(tools: Tools, kills: int, seed: int) -> Report:
     return Report(f"| {TITLES['replication']} | {summary} | 100.0 % |", cases)
 
 
+def run_blue_green(tools: Tools) -> Report:
+    """Any difference ends the run."""
+    tools.install("mysql-replication==1.0.17")
+    import blue_green
+
+    blue_green.install()
+    with concurrent.futures.ProcessPoolExecutor(1, initializer=apart) as alone:
+        return Report(f"| {TITLES['blue-green']} | {alone.submit(blue_green.run).result()} | 100.0 % |", 3)
+
+
 def run_isolated(part: str, tools: Tools) -> Report:
     """Installs a part's programs, and runs them in a network namespace, because some would call other hosts."""
     if part == "tools":
@@ -161,6 +172,8 @@ def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
     if part == "privileges":
         return run_privileges(records=not options.is_sample)
     kills = options.count or (3 if options.is_sample else 20)
+    if part == "blue-green":
+        return run_blue_green(tools)
     if part == "replication":
         return run_replication(tools, kills, options.seed)
     if part == "binary-log":

@@ -1,7 +1,12 @@
 import io.debezium.engine.DebeziumEngine;
 import io.debezium.engine.format.Json;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
+import java.io.ObjectInputStream;
+import java.io.ObjectOutputStream;
 import java.io.StringReader;
+import java.util.Map;
 import java.util.Properties;
 import java.util.logging.Level;
 import java.util.logging.Logger;
@@ -28,19 +33,36 @@ public class Changes {
   retriable.restart.connector.wait.ms=1000
   """;
 
-  public static void main(String[] arguments) throws IOException {
+  public static void main(String[] arguments) throws IOException, ClassNotFoundException {
     System.getProperties().putIfAbsent("org.slf4j.simpleLogger.logFile", "debezium.log");
     // The binary log client has its own logger, which prints every connection.
     Logger.getLogger("").setLevel(Level.WARNING);
     Properties properties = new Properties();
     properties.load(new StringReader(DEFAULTS + String.join("\n", arguments)));
     properties.setProperty("database.password", System.getenv("MYSQL_PWD"));
+    if (properties.remove("resume.at") instanceof String position) {
+      moveOffset(properties.getProperty("offset.storage.file.filename"), position.split(":"));
+    }
     DebeziumEngine.create(Json.class)
       .using(properties)
       .notifying(change -> System.out.println(change.value()))
       .using(Changes::exitOnFailure)
       .build()
       .run();
+  }
+
+  /** Replaces the stored position by the FILE:POSITION of `resume.at`, which a blue/green switchover publishes. */
+  @SuppressWarnings("unchecked")
+  private static void moveOffset(String path, String[] position) throws IOException, ClassNotFoundException {
+    Map<byte[], byte[]> offsets;
+    try (var input = new ObjectInputStream(new FileInputStream(path))) {
+      offsets = (Map<byte[], byte[]>) input.readObject();
+    }
+    String offset = "{\"file\":\"%s\",\"pos\":%d}".formatted(position[0], Long.parseLong(position[1]));
+    offsets.replaceAll((connector, old) -> offset.getBytes());
+    try (var output = new ObjectOutputStream(new FileOutputStream(path))) {
+      output.writeObject(offsets);
+    }
   }
 
   private static void exitOnFailure(boolean success, String message, Throwable error) {

@@ -305,7 +305,10 @@ fn upgrade_with_a_schema_change_survives_a_restart_and_moves_the_names() {
     wait_for_state(&cluster, "Available");
     let green_addresses =
         green_names.clone().map(|name| resolve(&cluster, &name).expect("green has the name"));
-    run(&mut cluster.connect("cluster"), "INSERT INTO t VALUES (1)");
+    let (mut client, mut monitor) = (cluster.connect("cluster"), cluster.connect("cluster"));
+    let status = "SELECT MAX(status) FROM mysql.rds_topology";
+    assert_eq!(text(&mut monitor, status), "AVAILABLE");
+    run(&mut client, "INSERT INTO t VALUES (1)");
     let output = cluster.playground(&["blue-green", "switchover"]);
     assert!(
         output.contains("\nBinary log coordinates in green environment after switchover: file "),
@@ -320,12 +323,16 @@ fn upgrade_with_a_schema_change_survives_a_restart_and_moves_the_names() {
                    @@event_scheduler, (SELECT note FROM t), \
                    (SELECT GROUP_CONCAT(server_id) FROM information_schema.replica_host_status))";
     assert_eq!(text(&mut cluster.connect("cluster"), summary), "8.4 it-0 77 ON 7 it-0");
-    assert_eq!(query_old_blue(&cluster, "SELECT @@aurora_server_id").unwrap().unwrap(), "it-0-old1");
+    wait_for_state(&cluster, "SwitchoverCompleted");
+    assert!(text(&mut monitor, status).starts_with("SWITCHOVER_"));
+    assert!(client.query_drop("SELECT 1").is_err());
     let old = address_of(&cluster, "blue");
     assert!(refusal(&cluster, &["blue-green", "delete", "--delete-green"]).contains("only old blue"));
     assert!(refusal(&cluster, &["down", "--cluster", "it-old1"]).contains("blue-green delete"));
     cluster.playground(&["blue-green", "delete"]);
-    run(&mut Conn::new(old).unwrap(), "INSERT INTO t VALUES (2)");
+    let mut old = Conn::new(old).unwrap();
+    assert_eq!(text(&mut old, "SELECT @@aurora_server_id"), "it-0-old1");
+    run(&mut old, "INSERT INTO t VALUES (2)");
     cluster.playground(&["down", "--cluster", "it-old1"]);
     assert_eq!(resolve(&cluster, "it-old1.cluster-borealis.test"), None);
     assert!(cluster.data().join("tls/ca.crt").exists() && !cluster.data().join("storage").exists());

@@ -9,12 +9,17 @@
 //!   blue's whole log, as read under that same fence.
 //! - Green is promoted only after the decision, and blue never accepts a write after it.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::replication::{ClusterObservation, LogCoordinates, ReplicationState};
 
 /// Drivers poll once a second until they see a switchover, so its first and last phases take this long.
 pub const ANNOUNCEMENT_MS: u64 = 1_500;
+/// How long old blue keeps the connections that monitor `mysql.rds_topology`. The monitors of AWS's Python wrapper
+/// do not reconnect, and may take several seconds for a round.
+pub const MONITOR_GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Drivers that have seen the announcement poll every 100 ms.
 const FENCE_MIN_MS: u64 = 300;
 /// Blue's writes stop only once green is at most this far behind.

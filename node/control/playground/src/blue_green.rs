@@ -24,7 +24,7 @@ use node_setup::blue_green::{DeploymentController, DeploymentError};
 use tracing::info;
 
 pub(crate) use self::creation::{GreenOptions, NewDeployment};
-use self::platform::LocalClusters;
+use self::platform::{LocalClusters, request_rename};
 use crate::PlaygroundError;
 use crate::cluster_registry::{ClusterRegistry, DeploymentEntry};
 use crate::data_dir::{DataDir, DataDirError};
@@ -105,6 +105,13 @@ impl Deployment {
         let mut sides = vec![Side::Blue, Side::Green];
         sides.retain(|side| Some(*side) != discarded && self.dir(*side).has_metadata_file());
         let (mut controller, began) = (self.controller(), Instant::now());
+        // Old blue may have postponed the restart for its new name, and must not restart once it accepts writes.
+        while discarded.is_none()
+            && request_rename(&self.blue) == Ok(false)
+            && began.elapsed() < DELETION_TIMEOUT
+        {
+            std::thread::park_timeout(POLL_INTERVAL);
+        }
         while let Err(error) = controller.remove(&sides) {
             let is_running = sides.iter().all(|side| self.dir(*side).is_running());
             if !has_moved_endpoints || !is_running || began.elapsed() > DELETION_TIMEOUT {

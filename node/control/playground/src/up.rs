@@ -61,7 +61,15 @@ pub(crate) fn up(
         manifest::check_parameters(&accepted, check)?;
         args.ignored_options.extend(manifest::ignored_fields(&accepted.manifest.spec));
     }
-    let last_user = layout.record()?.and_then(|last| last.user);
+    let last = layout.record()?;
+    let was_8_4 = last.as_ref().is_some_and(|last| last.spec.selected_engine_version().is_some());
+    if was_8_4 && accepted.manifest.spec.selected_engine_version().is_none() && !args.supervise {
+        print_notice(
+            "Warning: the cluster goes from version 8.4 back to 8.0, which Aurora does not allow. \
+             To stay on 8.4, set engineVersion in the manifest.",
+        );
+    }
+    let last_user = last.and_then(|last| last.user);
     let user = args.user.clone().or(last_user).unwrap_or_else(|| DEFAULT_USER.to_owned());
     let ValidatedManifest { manifest, cluster, .. } = accepted.clone();
     let reserved = ReservedCluster::reserve(&args, &layout, accepted)?;

@@ -152,6 +152,8 @@ pub struct InstanceState {
     pub statistics: StatisticsCache,
     /// Replica sessions that forward writes to this instance, by local connection ID.
     pub forwarded_sessions: Mutex<HashMap<u64, ForwardedSession>>,
+    /// The connections that have seen a deployment in `mysql.rds_topology`. Some may have ended.
+    pub deployment_monitors: Mutex<HashSet<u64>>,
     /// XIDs of the XA transactions that are attached to a session.
     pub active_xids: Mutex<HashSet<Xid>>,
     pub performance: PerformanceSchema,
@@ -185,6 +187,7 @@ impl InstanceState {
             row_counts: RowCountCache::default(),
             statistics: StatisticsCache::default(),
             forwarded_sessions: Mutex::default(),
+            deployment_monitors: Mutex::default(),
             active_xids: Mutex::default(),
             store: OnceLock::new(),
             log_metrics: LogMetrics::default(),

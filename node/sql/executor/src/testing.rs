@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -40,8 +41,8 @@ struct MemoryStoreState {
     read_only: AtomicBool,
     /// Whether the store behaves like a cluster that includes a release without SERIALIZABLE.
     is_upgrading: AtomicBool,
-    /// Number of `get` and `scan` calls.
-    reads: AtomicU64,
+    /// Number of `get` and `scan` calls of each thread.
+    reads: Mutex<HashMap<ThreadId, u64>>,
     /// Errors to inject into the next commits, last one first. The flag means that the commit succeeds before
     /// the error is returned.
     failures: Mutex<Vec<(StoreError, bool)>>,
@@ -96,9 +97,9 @@ impl MemoryStore {
     pub(crate) fn crash_after(&self, commits: Option<usize>) {
         *self.0.commits_until_crash.lock() = commits;
     }
-    /// Returns the number of `get` and `scan` calls.
+    /// Returns the number of this thread's `get` and `scan` calls. Statistics are collected by another one.
     pub(crate) fn reads(&self) -> u64 {
-        self.0.reads.load(Ordering::SeqCst)
+        self.0.reads.lock().get(&std::thread::current().id()).copied().unwrap_or(0)
     }
     /// Returns the number of live keys in a range.
     pub(crate) fn count(&self, range: &KeyRange) -> usize {
@@ -404,7 +405,7 @@ impl StoreTxn for MemoryTxn {
         Ok(())
     }
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
-        self.store.reads.fetch_add(1, Ordering::SeqCst);
+        *self.store.reads.lock().entry(std::thread::current().id()).or_default() += 1;
         self.lock_for(key, mode)?;
         let time = self.read_timestamp(mode);
         let row = self.read(key, time);
@@ -422,7 +423,7 @@ impl StoreTxn for MemoryTxn {
         limit: usize,
         mode: ReadMode,
     ) -> Result<Vec<(Key, Bytes)>, StoreError> {
-        self.store.reads.fetch_add(1, Ordering::SeqCst);
+        *self.store.reads.lock().entry(std::thread::current().id()).or_default() += 1;
         if !matches!(mode, ReadMode::Snapshot | ReadMode::Latest) {
             let found = self.scan(range, reverse, limit, ReadMode::Latest)?;
             let last = found.last().filter(|_| found.len() == limit).map(|(key, _)| key);

@@ -151,7 +151,7 @@ impl SystemTableProvider {
         let view = self.schema.view(&self.context);
         match table.name.as_str() {
             "rds_configuration" => rds_configuration::rows(&view, &self.context),
-            "rds_topology" => crate::replication::deployment::topology_rows(&view, &self.context.instance),
+            "rds_topology" => crate::replication::deployment::topology_rows(&view, &self.context),
             "BOREALIS_FAULTS" => information_schema::faults::rules(&view, &self.context),
             _ => information_schema::rows(table, &view, &self.context, object_filter),
         }

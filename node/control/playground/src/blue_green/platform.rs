@@ -13,7 +13,7 @@ use super::Deployment;
 use crate::cluster_registry::ClusterRegistry;
 use crate::commands::{fetch_resumed_status, fetch_status, send_request_within};
 use crate::control::{ControlRequest, ControlResponse};
-use crate::data_dir::DataDirError;
+use crate::data_dir::{DataDir, DataDirError};
 use crate::error_chain;
 use crate::status::{Credentials, ProcessState};
 
@@ -56,16 +56,23 @@ impl DeploymentPlatform for LocalClusters {
                 green.copy_password_from(blue)?;
             }
             move_names(registry, id, is_taken);
-            Ok::<_, DataDirError>(())
+            Ok::<_, DataDirError>(registry.identity(blue).is_some_and(|it| it.hosts.is_empty()))
         });
-        moved.map_err(|error| error_chain(&error))?;
-        let notify = |dir| send_request_within(dir, &ControlRequest::FollowRegistry, NOTIFICATION_TIMEOUT);
-        // Green can listen on blue's former addresses only after blue has released them, so it answers for both.
-        let _ = notify(blue);
-        match notify(green).map_err(|error| error_chain(&error))? {
-            ControlResponse::Renamed { is_done } => Ok(is_done),
-            _ => Err("unexpected response to the rename request".to_owned()),
+        let exchanges_addresses = moved.map_err(|error| error_chain(&error))?;
+        if exchanges_addresses {
+            // Green can listen on blue's former addresses only after blue has released them, so it answers for both.
+            let _ = request_rename(blue);
         }
+        request_rename(green)
+    }
+}
+
+/// Makes a cluster take its names from the registry now, and returns whether it has them.
+pub(super) fn request_rename(cluster: &DataDir) -> Result<bool, String> {
+    match send_request_within(cluster, &ControlRequest::FollowRegistry, NOTIFICATION_TIMEOUT) {
+        Ok(ControlResponse::Renamed { is_done }) => Ok(is_done),
+        Ok(_) => Err("unexpected response to the rename request".to_owned()),
+        Err(error) => Err(error_chain(&error)),
     }
 }
 

@@ -96,7 +96,7 @@ impl Supervisor {
             ControlRequest::EnableArchive(window) => self.enable_archive(window),
             ControlRequest::SetBacktrackWindow(window) => return self.set_backtrack_window(window, reply_to),
             ControlRequest::Enroll => self.enroll(),
-            ControlRequest::FollowRegistry => match self.follow_registry() {
+            ControlRequest::FollowRegistry => match self.follow_registry(true) {
                 Ok(is_done) => ControlResponse::Renamed { is_done },
                 Err(error) => ControlResponse::Rejected(crate::error_chain(&error)),
             },

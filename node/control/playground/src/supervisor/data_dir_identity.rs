@@ -31,7 +31,7 @@ impl Supervisor {
         // Reap finished timers, which would otherwise pile up in an idle cluster.
         while self.tasks.try_join_next().is_some() {}
         self.reload_password();
-        if let Err(error) = self.follow_registry() {
+        if let Err(error) = self.follow_registry(false) {
             tracing::warn!(error = crate::error_chain(&error), "cannot follow the registry of clusters");
         }
         self.schedule_event(PASSWORD_INTERVAL, SupervisorEvent::PasswordDue);

@@ -7,6 +7,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
 use crds::names::Component;
+use node_api::blue_green::MONITOR_GRACE_PERIOD;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -31,6 +32,8 @@ const WRITER_HEAD_START: Duration = Duration::from_secs(3);
 pub(super) struct RenameState {
     stage: Option<RenameStage>,
     has_timer: bool,
+    /// Since when old blue has postponed its rename.
+    postponed_since: Option<Instant>,
     /// Whether the registry lists this cluster.
     is_enrolled: bool,
     /// Keeps other playgrounds off the addresses that this cluster has from another one's port block.
@@ -87,13 +90,22 @@ impl Supervisor {
     }
 
     /// Starts a rename if the registry asks for one. Returns whether the cluster has the registry's names.
-    pub(super) fn follow_registry(&mut self) -> Result<bool, DataDirError> {
+    pub(super) fn follow_registry(&mut self, is_urgent: bool) -> Result<bool, DataDirError> {
         if self.is_data_dir_moved() || matches!(self.rename.stage, Some(RenameStage::Stopping { .. })) {
             return Ok(false);
         }
-        let stored = ClusterRegistry::read(&self.setup.layout)?.identity(&self.setup.layout).cloned();
+        let registry = ClusterRegistry::read(&self.setup.layout)?;
+        let stored = registry.identity(&self.setup.layout).cloned();
         if let Some(target) = stored.clone().filter(|it| it.suffix != self.setup.identity.suffix) {
-            self.begin_rename(target);
+            // If old blue keeps its addresses, nothing waits for it, and drivers can watch the switchover end.
+            let key = self.setup.layout.registry_key();
+            let may_wait = !is_urgent && target.addresses == self.addresses()
+                && registry.deployments.iter().any(|it| it.blue == key && it.has_moved_endpoints);
+            let since = *self.rename.postponed_since.get_or_insert_with(Instant::now);
+            if !may_wait || since.elapsed() >= MONITOR_GRACE_PERIOD {
+                self.rename.postponed_since = None;
+                self.begin_rename(target);
+            }
             return Ok(false);
         }
         let is_listed = stored.is_some() || self.setup.args.domain.is_some();

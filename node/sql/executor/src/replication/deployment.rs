@@ -1,7 +1,7 @@
 //! The stored record of a blue/green deployment, which decides whether clients may write.
 
 use node_api::blue_green::{DeploymentRecord, Phase, Side};
-use node_sql_catalog::context::InstanceState;
+use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use node_store_api::row_store::{ReadMode, RowStore, StoreTxn, TxnOptions};
@@ -98,26 +98,21 @@ impl QueryEngine {
 }
 
 /// Returns the rows of `mysql.rds_topology`.
-pub(crate) fn topology_rows(view: &SchemaView, instance: &InstanceState) -> SqlResult<Vec<Vec<Value>>> {
+pub(crate) fn topology_rows(view: &SchemaView, context: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
+    let instance = &context.instance;
     let stored: Option<StoredDeployment> = view.load_current(&deployment_key())?;
     let Some(Deployment { record, .. }) = stored.and_then(|stored| stored.applying_to(instance)) else {
         return Ok(Vec::new());
     };
+    instance.deployment_monitors.lock().insert(context.session.lock().connection_id);
+    let is_independent = (record.side, record.phase) == (Side::Green, Phase::Completed);
     let members = [
         (1, &record.blue, "BLUE_GREEN_DEPLOYMENT_SOURCE"),
         (2, &record.green, "BLUE_GREEN_DEPLOYMENT_TARGET"),
     ];
-    let rows =
-        members.into_iter().skip(usize::from(record.phase == Phase::Completed)).map(|(id, member, role)| {
-            let (endpoint, port) = (member.endpoint.as_str().into(), Value::Int(member.port.into()));
-            vec![
-                Value::Int(id),
-                endpoint,
-                port,
-                role.into(),
-                record.phase.topology_status().into(),
-                "1.0".into(),
-            ]
-        });
+    let rows = members.into_iter().skip(usize::from(is_independent)).map(|(id, member, role)| {
+        let (endpoint, port) = (member.endpoint.as_str().into(), Value::Int(member.port.into()));
+        vec![Value::Int(id), endpoint, port, role.into(), record.phase.topology_status().into(), "1.0".into()]
+    });
     Ok(rows.collect())
 }

@@ -62,8 +62,9 @@ impl Session {
         if !is_local && !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let holds = if temporary || is_local { None } else { Some(self.lock_ddl_targets(ddl)?) };
-        if holds.is_some() && (stored.is_none() || !matches!(ddl, Ddl::Alter { .. } | Ddl::Truncate(_))) {
+        let is_permanent = !temporary && (stored.is_none() || matches!(ddl, Ddl::CreateTableLike { .. }));
+        let _holds = if temporary || is_local { None } else { Some(self.lock_ddl_targets(ddl)?) };
+        if is_permanent {
             self.engine.check_not_fenced()?;
         }
         let replanned = if stored.is_none() { self.replan_outdated_alter(ddl)? } else { None };
@@ -74,7 +75,6 @@ impl Session {
             }
             _ => None,
         };
-        let is_permanent = !temporary && (stored.is_none() || matches!(ddl, Ddl::CreateTableLike { .. }));
         let text = std::mem::take(&mut self.ddl_text);
         let progress = self.replicated.as_ref().map(|statement| statement.progress.clone());
         let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), progress));

@@ -4,9 +4,9 @@
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use node_api::blue_green::{Phase, Side};
+use node_api::blue_green::{MONITOR_GRACE_PERIOD, Phase, Side};
 use node_api::replication::{ReplicationCommand, ReplicationError, ReplicationStatus};
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -49,6 +49,8 @@ struct AgentLoop {
     source: Option<SourceRecord>,
     deployment: Option<Deployment>,
     applier: Option<ApplierThread>,
+    /// When old blue closes the connections that a switchover has spared.
+    monitors_end: Option<Instant>,
 }
 
 impl ReplicationAgent {
@@ -56,8 +58,14 @@ impl ReplicationAgent {
     pub fn start(sessions: Arc<SessionManager>) -> io::Result<Self> {
         let agent = Self { stop: Arc::default() };
         let stop = agent.stop.clone();
-        let mut state =
-            AgentLoop { sessions, catalog_version: None, source: None, deployment: None, applier: None };
+        let mut state = AgentLoop {
+            sessions,
+            catalog_version: None,
+            source: None,
+            deployment: None,
+            applier: None,
+            monitors_end: None,
+        };
         thread::Builder::new().name("replication".to_owned()).spawn(move || {
             loop {
                 if let Err(error) = state.step() {
@@ -82,6 +90,7 @@ impl Drop for ReplicationAgent {
 impl AgentLoop {
     fn step(&mut self) -> SqlResult<()> {
         self.reload()?;
+        self.expire_monitors();
         let (instance, is_writer) = (&self.sessions.instance, self.sessions.writable());
         instance.variables.show_fence(self.deployment.as_ref().is_some_and(|it| !it.accepts_writes()));
         let source = self.source.as_ref().filter(|_| is_writer);
@@ -116,6 +125,18 @@ impl AgentLoop {
         }
     }
 
+    fn expire_monitors(&mut self) {
+        const MONITORS_MAX: usize = 10_000;
+        let instance = &self.sessions.instance;
+        if self.monitors_end.take_if(|end| *end <= Instant::now()).is_some() {
+            let monitors = std::mem::take(&mut *instance.deployment_monitors.lock());
+            monitors.into_iter().for_each(|id| _ = instance.host.kill(id, true));
+        } else if instance.deployment_monitors.lock().len() > MONITORS_MAX {
+            // A real monitor registers again with its next query.
+            instance.deployment_monitors.lock().clear();
+        }
+    }
+
     fn reload(&mut self) -> SqlResult<()> {
         let (store, instance) = (&self.sessions.store, &self.sessions.instance);
         let version = store.catalog_version();
@@ -136,9 +157,13 @@ impl AgentLoop {
             && now > before
             && (before < Phase::Fenced && now >= Phase::Fenced || now >= Phase::Promoted)
         {
-            let clients =
-                instance.host.processes().into_iter().filter(|it| !it.command.starts_with("Binlog Dump"));
-            clients.for_each(|client| _ = instance.host.kill(client.id, true));
+            let monitors = instance.deployment_monitors.lock().clone();
+            for client in instance.host.processes() {
+                if !client.command.starts_with("Binlog Dump") && !monitors.contains(&client.id) {
+                    _ = instance.host.kill(client.id, true);
+                }
+            }
+            self.monitors_end = (now >= Phase::Promoted).then(|| Instant::now() + MONITOR_GRACE_PERIOD);
         }
         (self.deployment, self.catalog_version) = (deployment, Some(version));
         Ok(())

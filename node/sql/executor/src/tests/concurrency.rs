@@ -1,6 +1,7 @@
 //! Tests of transactions, locks and interruption.
 
 mod cluster_locks;
+mod fence;
 mod kill;
 mod locking_reads;
 mod locks;

@@ -85,7 +85,7 @@ fn system_tables_exist_with_their_columns() {
     let server = TestServer::new();
     let mut client = server.client();
     let of = "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ";
-    for (database, count) in [("mysql", 42), ("performance_schema", 111), ("sys", 101)] {
+    for (database, count) in [("mysql", 43), ("performance_schema", 111), ("sys", 101)] {
         assert_eq!(client.rows(&format!("{of}'{database}'")), count.to_string(), "{database}");
     }
     let name = |answer: crate::tests::CollectedResults| answer.columns[0].name.clone();
