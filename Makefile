@@ -261,7 +261,7 @@ checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
 	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 SEED=1 MYSQL_HOME=
 	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 SEED=1 MYSQL_HOME=
 
-docs-test: suite-tools book ## Run the commands of the README, the quickstart and the multi-master tutorial as they are written
+docs-test: suite-tools book ## Run the commands of the README, the quickstart and two tutorials as they are written
 	@$(stage) $@ 600 e2e/docs.sh
 
 charts-test: ## Lint and render the Helm charts, and test the Argo CD health checks and the alerts; needs Helm or micromamba
@@ -297,7 +297,7 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 # The released name of restore-test.
 moments: restore-test
 
-compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations
+compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,replication,blue-green
 	@python3 compat $(if $(PARTS),--parts $(PARTS))
 
 compat-part: suite-tools ## Fail if the comparisons of PARTS find an unknown difference; SEED=x and COUNT=N generate other cases

@@ -51,6 +51,10 @@ MASKS = [
     (r"\b[1-9]\d* (orders on|FAILED)", r"COUNT \1"),
     (r"\(error \d+( \d+)*\)", "(error CODE)"),
     (r"borealis_watch_\w+", "borealis_watch_ID"),
+    # A blue/green deployment.
+    (r"(bgd|green)-\w+", r"\1-ID"),
+    (r"running 127\.0\.0\.1:\d{5}\b", "running ADDRESS"),
+    (r"changelog\.\d+ and position \d+", "COORDINATES"),
     # The client gets 2006 or 2013, depending on whether it was sending or receiving.
     (r"Error 20(06|13)\b", "Error CONNECTION_LOST"),
     # Any instance of a single-master cluster can win an election.

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # usage: e2e/docs.sh [PAGE...]
-# Runs the command blocks of the README, the laptop quickstart and the multi-master tutorial as they are written; see
-# docs.py. `make bugs-test` runs the other tutorial.
+# Runs the command blocks of the README, the laptop quickstart, and the multi-master and blue/green tutorials as they are
+# written; see docs.py. `make bugs-test` runs the other tutorial.
 # The pages use fixed ports, so they run in a network namespace that has only a loopback interface.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 target=$(realpath "${CARGO_TARGET_DIR:-$root/target}")
-[ $# -gt 0 ] || set -- "$root"/{README.md,docs/getting-started/laptop.md} "$root/docs/tutorials/multi-master.md"
+[ $# -gt 0 ] || set -- "$root"/{README.md,docs/getting-started/laptop.md} "$root"/docs/tutorials/{multi-master,blue-green}.md
 
 # shellcheck source=e2e/skip.sh
 . "$root/e2e/skip.sh"
