@@ -74,21 +74,21 @@ fails_with() { # TEXT COMMAND...
     return 1
   fi
 }
-# delete_random_pod SEED BLUE GREEN: deletes an instance, a storage node or the leading operator while the
-# switchover runs.
+# delete_random_pod SEED BLUE GREEN: deletes a pod while the switchover runs. Consecutive seeds select the leading
+# operator, blue's writer, green's writer, and any instance or storage node.
 delete_random_pod() {
-  local victims=() cluster victim
+  local clusters=("$2" "$3") pods=(0 1 storage-0 storage-1 storage-2) victim
   RANDOM=$1
-  for cluster in "$2" "$3"; do
-    victims+=("$namespace/$(field "$cluster" .status.writer)" "$namespace/$cluster-$((RANDOM % 2))" "$namespace/$cluster-storage-$((RANDOM % 3))")
-  done
-  victim=$(kubectl -n "$system" get lease borealis-operator -o jsonpath='{.spec.holderIdentity}')
-  victims+=("$system/$victim" "$system/$victim")
-  victim=${victims[RANDOM % ${#victims[@]}]}
-  has_started() { [ "$(deployment_field "$1" .status.switchover)" = "$(deployment_field "$1" .spec.switchover)" ] && [ "$(deployment_field "$1" .status.phase)" != "$2" ]; }
-  wait_until 60 "the switchover starts" has_started "$2" "$4" || return 1
+  case $(($1 % 4)) in
+    0) victim=$system/$(kubectl -n "$system" get lease borealis-operator -o jsonpath='{.spec.holderIdentity}') ;;
+    1) victim=$namespace/$(field "$2" .status.writer) ;;
+    2) victim=$namespace/$(field "$3" .status.writer) ;;
+    3) victim=$namespace/${clusters[RANDOM % 2]}-${pods[RANDOM % 5]} ;;
+  esac
+  has_started() { [[ $(deployment_field "$1" .status.phase) =~ InProgress|Completed ]]; }
+  wait_until 60 "the switchover starts" has_started "$2" || return 1
   # The delay selects the step at which the pod is deleted.
-  sleep "$((RANDOM % 3)).$((RANDOM % 10))"
+  sleep "$((RANDOM % 2)).$((RANDOM % 10))"
   kubectl -n "${victim%/*}" delete pod "${victim#*/}" --grace-period=0 --force >/dev/null 2>&1 && echo "deleted ${victim#*/}"
 }
 # switch_over_under_load BLUE GREEN [SEED]: with a seed, a random pod is deleted meanwhile.
@@ -100,7 +100,7 @@ switch_over_under_load() {
   load=$!
   wait_until 60 "some hundred writes" grep -q '^warm' "$log" || code=1
   if [ -n "${3:-}" ]; then
-    delete_random_pod "$3" "$1" "$2" "$(deployment_field "$1" .status.phase)" >"$work/fault" &
+    delete_random_pod "$3" "$1" "$2" >"$work/fault" &
     fault=$!
   fi
   aurora blue-green switchover "$1" --timeout 90 || code=1
@@ -153,7 +153,7 @@ blue_green() {
       expect "a switchover that times out is rolled back" fails_with "timed out" aurora blue-green switchover --timeout 1
       expect "the endpoints still lead to blue" endpoints_lead_to shop
     fi
-    [ $((round % 2)) = 1 ] || fault=$((seed * 1000 + round))
+    [ $((round % 2)) = 1 ] || fault=$((seed * 1000 + round / 2 - 1))
     expect "$round: a switchover under load loses and repeats no write" switch_over_under_load "$blue" "$green" $fault || return
     expect "$round: an Event has the position for consumers" has_position_event "$blue"
     [ "$round" != 1 ] || expect "old blue stays Ready" becomes_ready shop
