@@ -261,7 +261,7 @@ checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
 	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 SEED=1 MYSQL_HOME=
 	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 SEED=1 MYSQL_HOME=
 
-docs-test: suite-tools book ## Run the commands of the README, the quickstart and two tutorials as they are written
+docs-test: suite-tools book ## Run the commands of the README, the quickstart and the playground's tutorials as they are written
 	@$(stage) $@ 600 e2e/docs.sh
 
 charts-test: ## Lint and render the Helm charts, and test the Argo CD health checks and the alerts; needs Helm or micromamba

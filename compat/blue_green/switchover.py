@@ -12,8 +12,9 @@ from aws_advanced_python_wrapper.errors import AwsWrapperError, FailoverError, F
 from mysql.connector import Connect, Error
 
 # Version 3.1.0 keeps routing a suspended call by the status that suspended it, so the call never continues.
-BlueGreenPlugin._bg_status = property(
-    lambda plugin: plugin._plugin_service.get_status(BlueGreenStatus, plugin._bg_id), lambda _plugin, _status: None
+BlueGreenPlugin._bg_status = property(  # noqa: SLF001
+    lambda plugin: plugin._plugin_service.get_status(BlueGreenStatus, plugin._bg_id),  # noqa: SLF001
+    lambda _plugin, _status: None,
 )
 
 host, user, password, authority = sys.argv[1:]

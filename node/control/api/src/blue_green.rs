@@ -156,7 +156,7 @@ impl DeploymentRecord {
         Self { phase: Phase::Available, failure: Some(reason.into()), ..self.clone() }
     }
 
-    /// Returns the rollback that is due. Blue's writer stores it by itself, so that a fence never outlasts its timeout.
+    /// Returns the rollback that is due. Blue's writer also stores it, so that a fence never outlasts its timeout.
     pub fn timed_out(&self, now_ms: u64) -> Option<Self> {
         let is_undecided = self.side == Side::Blue && matches!(self.phase, Phase::Initiated | Phase::Fenced);
         (is_undecided && now_ms >= self.deadline_ms).then(|| self.rolled_back("the switchover timed out"))

@@ -17,7 +17,7 @@ use crate::data_dir::{DataDir, DataDirError};
 use crate::error_chain;
 use crate::status::{Credentials, ProcessState};
 
-/// A supervisor that does not answer within this time finds the new names by itself.
+/// A supervisor that does not answer within this time finds the new names when it next polls them.
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct LocalClusters(pub(super) Deployment);

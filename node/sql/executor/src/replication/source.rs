@@ -27,7 +27,7 @@ const ER_FATAL_REPLICA_ERROR: u16 = 13117;
 /// What has interrupted replication.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// The source cannot be reached at the moment.
+    /// The source is temporarily unreachable.
     Connection(SqlError),
     /// The source cannot send the next event intact.
     Source(SqlError),
