@@ -92,7 +92,9 @@ def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
         report = Report.load(saved)
     else:
         commit = run("git", "-C", ROOT, "describe", "--always", "--dirty=+", "--exclude=*").strip()
-        reference = "" if part in ("drivers", "migrations", "blue-green") else f"MySQL {mysql_version(mysql_home(KEPT))}, "
+        reference = (
+            "" if part in ("drivers", "migrations", "blue-green") else f"MySQL {mysql_version(mysql_home(KEPT))}, "
+        )
         report = parts.run(part, options, tools)
         report.origin = f"{reference}{time.strftime('%Y-%m-%d')} | {commit}"
         report.save(saved)

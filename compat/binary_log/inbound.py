@@ -71,7 +71,11 @@ SCRIPTS = {
         "UPDATE t SET a = 5 WHERE BINARY b = 'A' OR b IS NULL",
         "UPDATE t SET a = a + 1 ORDER BY a DESC",
     ],
-    "a unique key": ["CREATE TABLE t (a INT UNIQUE, b INT)", "INSERT INTO t VALUES (1, 1), (NULL, 2)", "UPDATE t SET b = 3"],
+    "a unique key": [
+        "CREATE TABLE t (a INT UNIQUE, b INT)",
+        "INSERT INTO t VALUES (1, 1), (NULL, 2)",
+        "UPDATE t SET b = 3",
+    ],
     "unchecked foreign keys": [
         "SET foreign_key_checks = 0",
         "CREATE TABLE child (parent INT, FOREIGN KEY (parent) REFERENCES parent (id) ON UPDATE CASCADE)",
@@ -228,7 +232,9 @@ def check_unreadable_events(target: Target, proxy: Proxy) -> None:
     target.call("start_replication")
     execute(target.source, ["UPDATE t SET body = REPEAT('x', 20000)"])
     target.require_error(1153, "an oversized event")
-    query(target.login, "SET GLOBAL replica_max_allowed_packet = DEFAULT, GLOBAL replica_type_conversions = ALL_NON_LOSSY")
+    query(
+        target.login, "SET GLOBAL replica_max_allowed_packet = DEFAULT, GLOBAL replica_type_conversions = ALL_NON_LOSSY"
+    )
     execute(target.login, ["ALTER TABLE t MODIFY n BIGINT, MODIFY body LONGTEXT"])
     target.call("start_replication")
     target.verify("converted types")
