@@ -36,7 +36,10 @@ UNUSUAL_VALUES = {
     "CHAR(70) CHARACTER SET utf16": ["'😀 '", "''"],
     "TEXT CHARACTER SET gbk": ["'日本'"],
     "VARCHAR(5) CHARACTER SET latin1": ["x'80819dff'"],
-    "JSON": ["JSON_ARRAY(DATE '2024-02-29', TIMESTAMP '2024-02-29 01:02:03', TIME '-01:02:03.5', 1e100, x'00ff')"],
+    "JSON": [
+        "JSON_ARRAY(DATE '2024-02-29', TIMESTAMP '2024-02-29 01:02:03', TIME '-01:02:03.5', 1e100, x'00ff')",
+        "JSON_ARRAY(1.25, 19.90, -0.050, 0.00, 12345678901234567890.1)",
+    ],
     "LONGBLOB": ["REPEAT('x', 20000000)"],
 }
 KEYED_TABLE = "CREATE TABLE t (id INT PRIMARY KEY, n INT DEFAULT 7, body TEXT, doc JSON, twice INT AS (n * 2) STORED)"
@@ -56,6 +59,28 @@ SCRIPTS = {
         ),
     ],
     "minimal images": ["SET binlog_row_image = MINIMAL", KEYED_TABLE, *CHANGES],
+    "stored columns that depend on the session": [
+        "SET time_zone = '+05:00', div_precision_increment = 10",
+        (
+            "CREATE TABLE t (n INT, made TIMESTAMP, day DATE AS (DATE(made)) STORED PRIMARY KEY, "
+            "third DECIMAL(20,12) AS (n / 3) STORED, next DATE AS (day + INTERVAL 1 DAY))"
+        ),
+        "INSERT INTO t (n, made) VALUES (1, '2020-01-02 01:00'), (2, '2020-01-05 01:00')",
+        "SET binlog_row_image = MINIMAL",
+        "UPDATE t SET n = 7 WHERE n = 1",
+        "UPDATE t SET made = '2020-01-09 01:00' WHERE n = 2",
+    ],
+    "rebuilds that only an empty table allows": [
+        "CREATE TABLE t (id INT) PARTITION BY KEY (id) PARTITIONS 2",
+        "ALTER TABLE t TRUNCATE PARTITION p0",
+        "SET auto_increment_increment = 5",
+        "ALTER TABLE t ADD serial INT AUTO_INCREMENT, ADD KEY (serial)",
+    ],
+    "a savepoint in double quotes": [
+        "CREATE TABLE t (id INT)",
+        "SET sql_mode = ANSI_QUOTES",
+        *("BEGIN", "INSERT INTO t VALUES (1)", "SAVEPOINT a", "INSERT INTO t VALUES (2)", "COMMIT"),
+    ],
     "an insert without columns": [
         "SET binlog_row_image = MINIMAL",
         "CREATE TABLE t (id INT PRIMARY KEY DEFAULT 1, n INT DEFAULT (id + 1))",
@@ -107,6 +132,7 @@ SCRIPTS = {
     ],
 }
 INSERT = "INSERT INTO t (id, doc) VALUES (5, '{\"a\": 1}')"
+PARTITION = "ALTER TABLE t PARTITION BY KEY (id) PARTITIONS 2"
 # The replica's statements, the source's, the error, and the number of transactions to skip.
 REFUSALS = {
     "a duplicate": ([INSERT], [INSERT], 1062, 1),
@@ -114,6 +140,24 @@ REFUSALS = {
     "a missing table": (["DROP TABLE t"], [INSERT], 1146, 1),
     "another type": (["ALTER TABLE t MODIFY n BIGINT"], [INSERT], 13146, 1),
     "failing DDL": (["ALTER TABLE t ADD more INT"], ["ALTER TABLE t ADD more INT"], 1060, 1),
+    "another default collation": (
+        [],
+        ["SET default_collation_for_utf8mb4 = utf8mb4_general_ci", "CREATE TABLE u (a TEXT) CHARSET utf8mb4"],
+        1235,
+        1,
+    ),
+    "numbering in steps": (
+        [],
+        ["SET auto_increment_increment = 5", "ALTER TABLE t ADD serial INT AUTO_INCREMENT UNIQUE"],
+        1235,
+        1,
+    ),
+    "a KEY partition": (
+        [PARTITION],
+        ["SET sql_log_bin = 0", PARTITION, "SET sql_log_bin = 1", "ALTER TABLE t TRUNCATE PARTITION p0"],
+        1235,
+        1,
+    ),
     "statement format": ([], ["SET binlog_format = STATEMENT", INSERT], 1235, 1),
     "partial JSON": (
         [],

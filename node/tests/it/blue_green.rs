@@ -342,6 +342,47 @@ fn upgrade_with_a_schema_change_survives_a_restart_and_moves_the_names() {
 }
 
 #[test]
+fn newer_green_gets_exactly_the_changes_that_blue_has_made() {
+    let cluster = PlaygroundFixture::up(&manifest(1), &[]);
+    let mut admin = cluster.connect("cluster");
+    for statement in [
+        "SET GLOBAL log_bin_trust_function_creators = 1, GLOBAL event_scheduler = ON",
+        "CREATE DATABASE secret",
+        "CREATE TABLE secret.s (id INT)",
+        "CREATE USER dev IDENTIFIED BY 'secret'",
+        "GRANT CREATE, ALTER, DROP, INSERT, CREATE ROUTINE ON app.* TO dev",
+        "CREATE TABLE t (n INT, made TIMESTAMP, day DATE AS (DATE(made)) STORED, doc JSON)",
+        "SET time_zone = '+05:00'",
+        "INSERT INTO t (n, made, doc) VALUES (0, '2020-01-02 01:00', JSON_ARRAY(19.90, 12345678901234567890.1))",
+    ] {
+        run(&mut admin, statement);
+    }
+    cluster.playground(&[
+        "blue-green",
+        "create",
+        "--engine-version=8.4",
+        "--parameter=require_secure_transport=OFF",
+    ]);
+    let mut dev = Conn::new(cluster.address("cluster").user(Some("dev")).pass(Some("secret"))).unwrap();
+    run(&mut dev, "CREATE TABLE a (id INT)");
+    run(&mut dev, "RENAME TABLE a TO b /*!80400 , secret.s TO app.stolen */");
+    run(&mut dev, "CREATE PROCEDURE p() DO 1");
+    run(&mut admin, "CREATE EVENT once ON SCHEDULE AT NOW() DO DO 1");
+    wait_for_value(&mut admin, "SELECT COUNT(*) FROM information_schema.events", 0);
+    run(&mut admin, "UPDATE t SET n = 1");
+
+    let mut green = connect_to(&cluster, "green");
+    wait_for_value(&mut green, "SELECT n FROM t", 1);
+    assert_eq!(
+        text(&mut green, "SELECT CONCAT(day, doc) FROM t"),
+        "2020-01-02[19.90, 12345678901234567890.1]"
+    );
+    assert_eq!(query_value(&mut green, "SELECT COUNT(*) FROM secret.s"), 0);
+    let mut dev = Conn::new(address_of(&cluster, "green").user(Some("dev")).pass(Some("secret"))).unwrap();
+    run(&mut dev, "CALL p()");
+}
+
+#[test]
 fn blue_stays_writable_after_a_timeout_and_with_broken_replication() {
     let cluster = PlaygroundFixture::up(&manifest(1), &[]);
     run(&mut cluster.connect("cluster"), "CREATE TABLE t (id INT PRIMARY KEY)");

@@ -143,3 +143,43 @@ fn source_is_verified_and_changed_only_by_permitted_accounts() {
     run(&mut admin, "RESET REPLICA ALL");
     assert!(admin.query::<Row, _>("SHOW REPLICA STATUS").expect("the status").is_empty());
 }
+
+#[test]
+fn earlier_position_is_adopted_at_once_and_repeats_no_transaction() {
+    let source = PlaygroundFixture::up(&manifest(1), &[]);
+    let target = source.start_sibling(&manifest(1).yaml(), &[]);
+    let (mut writer, mut admin) = (source.connect("cluster"), target.connect("cluster"));
+    let start: Row = writer.query_first("SHOW MASTER STATUS").expect("the position").expect("a log");
+    let (file, position): (String, u64) = (start.get(0).expect("a file"), start.get(1).expect("a position"));
+    run(&mut writer, "CREATE TABLE t (session INT, n INT)");
+    run(&mut writer, "INSERT INTO t VALUES (1, 1)");
+    for _ in 0..5 {
+        follow(
+            &mut admin,
+            &login_of(&source),
+            &json!({ "coordinates": { "file": file, "position": position } }),
+        );
+        require_equal_rows(&source, &target);
+    }
+}
+
+#[test]
+fn variables_limit_the_size_of_events_and_allow_other_types() {
+    let source = PlaygroundFixture::up(&manifest(1), &[]);
+    let target = source.start_sibling(&manifest(1).yaml(), &[]);
+    let (mut writer, mut admin) = (source.connect("cluster"), target.connect("cluster"));
+    run(&mut writer, "CREATE TABLE t (session INT, n INT, body TEXT) SELECT 1 AS session, 1 AS n");
+    run(&mut admin, "SET GLOBAL replica_max_allowed_packet = 10240");
+    follow(&mut admin, &login_of(&source), &json!({ "after_gtids": "" }));
+    require_equal_rows(&source, &target);
+
+    run(&mut admin, "ALTER TABLE t MODIFY n BIGINT");
+    run(&mut writer, "INSERT INTO t (session, n, body) VALUES (2, 2, REPEAT('x', 20000))");
+    wait_for_status(&mut admin, "Last_SQL_Errno", "13146");
+    run(&mut admin, "SET GLOBAL replica_type_conversions = ALL_NON_LOSSY");
+    run(&mut admin, "START REPLICA");
+    wait_for_status(&mut admin, "Last_IO_Errno", "1153");
+    run(&mut admin, "SET GLOBAL replica_max_allowed_packet = DEFAULT");
+    run(&mut admin, "START REPLICA");
+    require_equal_rows(&source, &target);
+}

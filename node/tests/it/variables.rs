@@ -219,6 +219,11 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         include_str!("fault_test.rs"),
         "running_cluster_needs_its_consent_and_the_privilege",
     ),
+    (
+        &["replica_max_allowed_packet", "replica_type_conversions"],
+        include_str!("replication.rs"),
+        "variables_limit_the_size_of_events_and_allow_other_types",
+    ),
     (&["innodb_buffer_pool_size"], include_str!("large_tables.rs"), "buffer_pool_size_limits_the_cache"),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];

@@ -100,6 +100,9 @@ pub(super) fn manifest(deployment: &AuroraBlueGreen, blue: &AuroraCluster) -> Re
     spec.parameters.extend(overrides.parameters.clone());
     validate_spec(&name, &spec)
         .map_err(|errors| format!("green's spec would be invalid: {}", join_spec_errors(&errors)))?;
+    if blue.spec.selected_engine_version().is_some() && spec.selected_engine_version().is_none() {
+        return Err("green's engine version cannot be older than blue's".to_owned());
+    }
     let mut green = AuroraCluster::new(&name, spec);
     green.annotations_mut().insert(ANNOTATION_GREEN_OF.to_owned(), deployment_id(deployment));
     Ok(green)

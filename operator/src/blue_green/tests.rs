@@ -100,6 +100,9 @@ fn unsuitable_blue_is_refused() {
         let refusal = green::manifest(&deployment(json!({})), &blue).unwrap_err();
         assert!(refusal.contains(reason), "{refusal}");
     }
+    let newer = cluster("shop", json!({ "engineVersion": "8.4" }));
+    let refusal = green::manifest(&deployment(json!({ "engineVersion": "8.0" })), &newer).unwrap_err();
+    assert!(refusal.contains("cannot be older"), "{refusal}");
 }
 
 #[test]

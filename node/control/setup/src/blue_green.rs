@@ -61,12 +61,14 @@ pub struct DeploymentController<P> {
     id: String,
     connections: [Option<Conn>; 2],
     has_moved_endpoints: bool,
+    /// Why a side has refused the last observation, such as a wrong password.
+    refusal: Option<String>,
 }
 
 impl<P: DeploymentPlatform> DeploymentController<P> {
     /// `id` must differ from that of every earlier deployment of these clusters.
     pub fn new(id: String, platform: P) -> Self {
-        Self { platform, id, connections: [None, None], has_moved_endpoints: false }
+        Self { platform, id, connections: [None, None], has_moved_endpoints: false, refusal: None }
     }
 
     /// Checks that blue can be a source, and stores its record. Clone blue only after this has succeeded.
@@ -101,7 +103,7 @@ impl<P: DeploymentPlatform> DeploymentController<P> {
     /// Takes one step. An error is part of the status, because the next call retries.
     pub fn advance(&mut self) -> DeploymentProgress {
         let observed = self.observe();
-        let (step, mut status) = (next_step(&observed), observed.status());
+        let (step, mut status) = (next_step(&observed), self.status_of(&observed));
         let is_switching = status.state == DeploymentState::SwitchoverInProgress;
         let replication = observed.side(Side::Green).and_then(|(green, _)| green.replication.as_ref());
         let has_stepped = match step {
@@ -128,14 +130,24 @@ impl<P: DeploymentPlatform> DeploymentController<P> {
 
     /// Returns the status without taking a step.
     pub fn status(&mut self) -> DeploymentStatus {
-        self.observe().status()
+        let observed = self.observe();
+        self.status_of(&observed)
+    }
+
+    fn status_of(&self, observed: &DeploymentObservation) -> DeploymentStatus {
+        let mut status = observed.status();
+        if let Some(refusal) = self.refusal.as_ref().filter(|_| status.state == DeploymentState::Provisioning)
+        {
+            status.details = format!("{} ({refusal})", status.details);
+        }
+        status
     }
 
     /// Starts the switchover with the number `attempt`, unless that one or a later one has started. For a new
     /// switchover, pass [`DeploymentStatus::attempt`] plus 1.
     pub fn request_switchover(&mut self, attempt: u32, timeout: Duration) -> Result<(), DeploymentError> {
         let observed = self.observe();
-        let status = observed.status();
+        let status = self.status_of(&observed);
         if status.attempt >= attempt {
             return Ok(());
         }
@@ -164,10 +176,17 @@ impl<P: DeploymentPlatform> DeploymentController<P> {
     }
 
     fn observe(&mut self) -> DeploymentObservation {
+        self.refusal = None;
         let mut observe = |side| -> Option<ClusterObservation> {
             // A switchover closes connections, so a kept one may fail once.
             let attempts = 1 + usize::from(self.connections[side as usize].is_some());
-            (0..attempts).find_map(|_| self.on(side, replication::observe).ok())
+            (0..attempts).find_map(|_| match self.on(side, replication::observe) {
+                Err(error @ DeploymentError::Sql { source: SqlError::Server { .. }, .. }) => {
+                    self.refusal = Some(error.to_string());
+                    None
+                }
+                observed => observed.ok(),
+            })
         };
         let (blue, green) = (observe(Side::Blue), observe(Side::Green));
         DeploymentObservation {

@@ -2,7 +2,9 @@
 //! tokenized as ordinary SQL.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 
@@ -54,6 +56,8 @@ struct Lexer<'a> {
     bytes: &'a [u8],
     at: usize,
     in_executable: bool,
+    /// The characters that could make another version treat a comment differently.
+    version_marks: Vec<Range<usize>>,
     mode: SqlMode,
 }
 
@@ -72,7 +76,7 @@ fn is_word_char(b: u8) -> bool {
 
 impl<'a> Lexer<'a> {
     fn new(text: &'a str, mode: SqlMode) -> Self {
-        Self { text, bytes: text.as_bytes(), at: 0, in_executable: false, mode }
+        Self { text, bytes: text.as_bytes(), at: 0, in_executable: false, version_marks: Vec::new(), mode }
     }
 
     fn peek_byte(&self, ahead: usize) -> u8 {
@@ -117,8 +121,14 @@ impl<'a> Lexer<'a> {
             if version <= self.mode.version().id() {
                 self.at += 3 + digits;
                 self.in_executable = true;
+                if version > EngineVersion::V8_0.id() {
+                    self.version_marks.push(start + 3..self.at);
+                }
                 return Ok(());
             }
+        }
+        if self.peek_byte(2) == b'!' {
+            self.version_marks.push(start + 2..start + 3);
         }
         let Some(length) = self.text[self.at + 2..].find("*/") else { return Err(self.error(start)) };
         self.at += 2 + length + 2;
@@ -402,6 +412,15 @@ pub fn tokenize(text: &str, mode: SqlMode) -> SqlResult<Vec<Token>> {
     Ok(all)
 }
 
+/// Returns a statement in which every version executes the same comments as this one does.
+pub fn without_version_conditions(text: &str, mode: SqlMode) -> SqlResult<String> {
+    let mut lexer = Lexer::new(text, mode);
+    while lexer.next_token()?.tok != TokenKind::End {}
+    let mut text = text.as_bytes().to_vec();
+    lexer.version_marks.into_iter().for_each(|mark| text[mark].fill(b' '));
+    String::from_utf8(text).map_err(SqlError::internal)
+}
+
 /// Returns the tokens before the first lexical error, such as an unterminated string.
 pub(crate) fn tokenize_until_error(text: &str, mode: SqlMode) -> Vec<Token> {
     let mut lexer = Lexer::new(text, mode);
@@ -582,6 +601,19 @@ mod tests {
         assert_eq!(
             kinds("/*!40101 SET */ a /* b */ /*!99999 c */ -- d\n# e\n/*M!100100 f */"),
             vec![TokenKind::Word("SET".into()), TokenKind::Word("a".into()), TokenKind::End]
+        );
+    }
+
+    #[test]
+    fn version_conditions_are_resolved() {
+        let text = "/*!50013 a /*!40101 b */ */ '/*!80400 c */' /*!80400 d */ /*!99999 e */";
+        let resolved = |version| without_version_conditions(text, SqlMode::default().with_version(version));
+        assert_eq!(
+            [EngineVersion::V8_0, EngineVersion::V8_4].map(|version| resolved(version).expect("valid text")),
+            [
+                "/*!50013 a /* 40101 b */ */ '/*!80400 c */' /* 80400 d */ /* 99999 e */",
+                "/*!50013 a /* 40101 b */ */ '/*!80400 c */' /*!      d */ /* 99999 e */",
+            ]
         );
     }
 

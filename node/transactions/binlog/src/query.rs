@@ -47,12 +47,16 @@ pub struct StatementSettings {
     pub sql_mode: Option<SqlMode>,
     /// The IDs of the client's, the connection's and the server's collation.
     pub collations: Option<[u16; 3]>,
+    /// The ID of `default_collation_for_utf8mb4`.
+    pub utf8mb4_collation: Option<u16>,
     pub time_zone: Option<String>,
     pub locale: Option<&'static str>,
     pub invoker: Option<[String; 2]>,
     /// The fraction of the statement's start time.
     pub micros: u64,
     pub has_explicit_timestamp_defaults: Option<bool>,
+    /// Whether `auto_increment_increment` or `auto_increment_offset` differs from 1.
+    pub has_auto_increment_step: bool,
 }
 
 impl StatementSettings {
@@ -74,7 +78,7 @@ impl StatementSettings {
                     let mut id = || status.try_get_u16_le().ok();
                     settings.collations = Some([id()?, id()?, id()?]);
                 }
-                TIME_ZONE => settings.time_zone = Some(text(&mut status)?),
+                TIME_ZONE => settings.time_zone = Some(text(&mut status)?).filter(|zone| !zone.is_empty()),
                 LOCALE => {
                     settings.locale = Some(LOCALES.split(' ').nth(status.try_get_u16_le().ok()?.into())?)
                 }
@@ -89,8 +93,9 @@ impl StatementSettings {
                     }
                 }
                 CATALOG => _ = text(&mut status)?,
-                AUTO_INCREMENT => _ = status.try_get_u32().ok()?,
-                DATABASE_COLLATION | UTF8MB4_COLLATION => _ = status.try_get_u16().ok()?,
+                AUTO_INCREMENT => settings.has_auto_increment_step = status.split_off(..4)? != [1, 0, 1, 0],
+                UTF8MB4_COLLATION => settings.utf8mb4_collation = Some(status.try_get_u16_le().ok()?),
+                DATABASE_COLLATION => _ = status.try_get_u16().ok()?,
                 UPDATED_TABLES | DDL_XID => _ = status.try_get_u64().ok()?,
                 // The variables are sorted, and no later one matters.
                 _ => break,

@@ -35,7 +35,7 @@ pub(crate) enum BlueGreenCommand {
     /// Show the deployment's state and its two clusters.
     #[command(after_help = "Example:\n  borealis-node playground blue-green status -o json")]
     Status(OutputArgs),
-    /// Give blue's names and endpoints to green, without losing a write. Exits with code 1 after a rollback.
+    /// Give blue's names and endpoints to green, without losing a write. Exits with code 1 unless it completes.
     #[command(after_help = "Example:\n  borealis-node playground blue-green switchover --timeout 30")]
     Switchover {
         /// Roll back if green has not caught up after this time.
@@ -174,7 +174,10 @@ fn wait_for(
         }
         let hint = |words| deployment.green.top().command_hint(words);
         if !deployment.green.is_running() {
-            return Err(rejected(format!("green is not running: start it with {}", hint("up"))));
+            let (up, status) = (hint("up"), hint("blue-green status"));
+            return Err(rejected(format!(
+                "green has stopped, so the outcome is not known yet: start it with {up}, and see {status}"
+            )));
         }
         if began.elapsed() > timeout {
             let (seconds, state, hint) = (timeout.as_secs(), describe(&status), hint("blue-green status"));

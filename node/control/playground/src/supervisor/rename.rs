@@ -99,7 +99,8 @@ impl Supervisor {
         if let Some(target) = stored.clone().filter(|it| it.suffix != self.setup.identity.suffix) {
             // If old blue keeps its addresses, nothing waits for it, and drivers can watch the switchover end.
             let key = self.setup.layout.registry_key();
-            let may_wait = !is_urgent && target.addresses == self.addresses()
+            let may_wait = !is_urgent
+                && target.addresses == self.addresses()
                 && registry.deployments.iter().any(|it| it.blue == key && it.has_moved_endpoints);
             let since = *self.rename.postponed_since.get_or_insert_with(Instant::now);
             if !may_wait || since.elapsed() >= MONITOR_GRACE_PERIOD {

@@ -6,7 +6,7 @@ use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_parser::ast::{AccountChange, AccountSpec, AlterAction, EventSpec, OldPassword};
-use node_sql_parser::lexer::{Token, TokenKind, tokenize};
+use node_sql_parser::lexer::{Token, TokenKind, tokenize, without_version_conditions};
 use node_sql_parser::rewrite_for_replica;
 use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -81,7 +81,9 @@ impl LoggedDdl {
 
     pub(super) fn texts(&self, txn: &mut dyn StoreTxn, context: &SessionContext) -> SqlResult<Vec<String>> {
         let mode = context.session.lock().variables.sql_mode();
-        let text = self.text.trim().trim_end_matches(';');
+        // A replica checks no privileges, so it must not run a comment that was skipped here.
+        let text = without_version_conditions(&self.text, mode)?;
+        let text = text.trim().trim_end_matches(';');
         Ok(vec![match &self.ddl {
             Ddl::Accounts(AccountChange::Create { accounts, role: false, .. }) => {
                 return Ok(changed_accounts(txn, accounts)?

@@ -18,7 +18,7 @@ use node_sql_types::literals::quote_string;
 use node_sql_types::schema::TableName;
 use node_sql_types::schema::partitions::PartitionMethod;
 use node_store_api::keys::{ROW_INDEX, index_range, key_after};
-use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
+use node_store_api::row_store::{LockWait, ReadMode, StoreTxn, TxnOptions};
 use node_tables::catalog_rows::{database_key, table_key};
 use node_tables::definition::TableDef;
 use node_tables::encoding::decode_row;
@@ -32,6 +32,7 @@ use super::replica_limits::{check_charset_conversion, check_definition};
 use super::rows::log_copied_row;
 use crate::connection::QueryEngine;
 use crate::replication::records::Progress;
+use crate::replication::source::unsupported_event;
 use crate::virtual_columns::VirtualColumns;
 
 /// The number of rows that are read at a time to log a table.
@@ -44,6 +45,15 @@ pub(crate) enum CopiedRows {
     Unrepeatable,
 }
 
+/// What a replication source's statement brings along.
+#[derive(Clone)]
+pub(crate) struct SourceDdl {
+    /// The progress that must commit with the statement.
+    pub(crate) progress: Progress,
+    /// Whether the source numbers rows with another increment or offset than 1.
+    pub(crate) has_auto_increment_step: bool,
+}
+
 /// A DDL statement that is logged if the log is on when it commits.
 #[derive(Clone)]
 pub(crate) struct LoggedDdl {
@@ -54,25 +64,20 @@ pub(crate) struct LoggedDdl {
     pub(super) targets: Vec<TableName>,
     /// Set once the statement has rebuilt a table with rows.
     pub(crate) copied_rows: Option<CopiedRows>,
-    /// For a statement of a replication source, the progress that must commit with it.
-    source_progress: Option<Progress>,
+    source: Option<SourceDdl>,
 }
 
 impl LoggedDdl {
-    pub(crate) fn new(
-        ddl: &Ddl,
-        text: String,
-        targets: Vec<TableName>,
-        source_progress: Option<Progress>,
-    ) -> Self {
-        Self { ddl: ddl.clone(), text, targets, copied_rows: None, source_progress }
+    pub(crate) fn new(ddl: &Ddl, text: String, targets: Vec<TableName>, source: Option<SourceDdl>) -> Self {
+        Self { ddl: ddl.clone(), text, targets, copied_rows: None, source }
     }
 
     /// Call this after the transaction's last write.
     pub(crate) fn log(&self, txn: &mut dyn StoreTxn, engine: &QueryEngine) -> SqlResult<()> {
-        if let Some(progress) = self.source_progress.as_ref().filter(|_| txn.has_writes()) {
+        if let Some(source) = self.source.as_ref().filter(|_| txn.has_writes()) {
+            self.check_same_rows_as_source(source, txn, engine)?;
             let wait = LockWait::UpTo(engine.context.session.lock().variables.lock_wait_timeout());
-            progress.write(txn, wait)?;
+            source.progress.write(txn, wait)?;
         }
         let Some(origin) = super::origin(&engine.context.session.lock()) else { return Ok(()) };
         if !txn.has_writes() || !is_logging(txn)? {
@@ -116,7 +121,7 @@ impl LoggedDdl {
             }
             _ => {
                 if let Some(change @ DefinitionChange { old: Some(old), new }) = change
-                    && self.logs_rows(change, &session.variables)?
+                    && self.may_differ_from_mysql(change, &session.variables)?
                 {
                     let truncate = format!("TRUNCATE TABLE {}", qualified_name(&old.database, &old.name));
                     events.push(with_utf8_text(
@@ -143,8 +148,38 @@ impl LoggedDdl {
         if let Ddl::Alter { actions, .. } = &self.ddl { actions } else { &[] }
     }
 
-    /// Returns whether a replica must run the ALTER TABLE on an empty table, and get the rows from the log.
-    fn logs_rows(&self, change: &DefinitionChange, variables: &SessionVariables) -> SqlResult<bool> {
+    /// Refuses a source's ALTER TABLE that may have had another result there. A Borealis source is not affected,
+    /// because its log empties the table first.
+    fn check_same_rows_as_source(
+        &self,
+        source: &SourceDdl,
+        txn: &mut dyn StoreTxn,
+        engine: &QueryEngine,
+    ) -> SqlResult<()> {
+        let Some(change) = DefinitionChange::read(self, txn, engine)? else { return Ok(()) };
+        let Some(old) = &change.old else { return Ok(()) };
+        let numbers_rows = change.columns().any(|(before, column)| before.is_none() && column.auto_increment);
+        let may_differ = numbers_rows && source.has_auto_increment_step
+            || self.may_differ_from_mysql(&change, &engine.context.session.lock().variables)?;
+        let rows = index_range(old.id, ROW_INDEX);
+        if !may_differ
+            || engine.store.begin(TxnOptions::default()).scan(&rows, false, 1, ReadMode::Snapshot)?.is_empty()
+        {
+            return Ok(());
+        }
+        Err(unsupported_event(
+            "this ALTER TABLE, because it might compute other rows than the source has",
+            "Run it here, compare the rows, and skip it",
+        ))
+    }
+
+    /// Returns whether the ALTER TABLE may give other rows on MySQL. A replica then runs it on an empty table, and gets
+    /// the rows from the log.
+    fn may_differ_from_mysql(
+        &self,
+        change: &DefinitionChange,
+        variables: &SessionVariables,
+    ) -> SqlResult<bool> {
         // KEY partitioning uses another hash function than MySQL.
         let truncates_partitions = self.actions().iter().any(|action| {
             matches!(action, AlterAction::Partitions(PartitionChange::Truncate(names)) if !names.is_empty())

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::schema::ColumnDefault;
+use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::Value;
 use node_store_api::keys::{ROW_INDEX, index_range, key_after};
 use node_store_api::row_store::{Key, KeyRange, ReadMode};
@@ -14,7 +14,7 @@ use node_tables::encoding::{decode_row, index_entry, row_key};
 use super::insert::InsertState;
 use super::update::RowUpdate;
 use super::{DmlExecutor, references_itself};
-use crate::replication::source_table::RowImage;
+use crate::replication::source_table::{RowImage, SourceTable};
 use crate::rows::with_txn;
 
 const SCAN_BATCH_ROWS: usize = 64;
@@ -24,10 +24,11 @@ impl DmlExecutor<'_> {
     /// event are usually in the table's order.
     pub(crate) fn apply_replicated_row(
         &self,
-        table: &Arc<TableDef>,
+        source: &SourceTable,
         (before, after): (Option<RowImage>, Option<RowImage>),
         last_found: &mut Option<Key>,
     ) -> SqlResult<()> {
+        let table = &source.table;
         let Some(before) = before else {
             return self.insert_replicated_row(table, after.unwrap_or_default());
         };
@@ -40,7 +41,7 @@ impl DmlExecutor<'_> {
         };
         let mut new: Vec<_> =
             after.into_iter().zip(&old).map(|(new, old)| new.unwrap_or_else(|| old.clone())).collect();
-        self.complete_replicated_row(table, &mut new)?;
+        self.complete_replicated_row(table, &mut new, |position| source.has_column(position))?;
         let change = RowUpdate {
             table,
             columns: &[],
@@ -54,8 +55,9 @@ impl DmlExecutor<'_> {
     }
 
     fn insert_replicated_row(&self, table: &Arc<TableDef>, image: RowImage) -> SqlResult<()> {
-        let (mut row, mut computed) = (Vec::with_capacity(image.len()), Vec::new());
+        let (mut row, mut computed, mut missing) = (Vec::with_capacity(image.len()), Vec::new(), Vec::new());
         for (position, (value, column)) in image.into_iter().zip(&table.columns).enumerate() {
+            missing.extend(value.is_none().then_some(position));
             if value.is_none() && matches!(column.default, Some(ColumnDefault::Expression(_))) {
                 computed.push(position);
             }
@@ -74,7 +76,7 @@ impl DmlExecutor<'_> {
             })?;
             row[position] = self.convert_value(value, &table.columns[position], 1, true)?;
         }
-        self.complete_replicated_row(table, &mut row)?;
+        self.complete_replicated_row(table, &mut row, |position| !missing.contains(&position))?;
         // A row may be its own parent through a non-unique index, whose entry is written last.
         let check_parents = |is_late| match references_itself(table) == is_late {
             true => self.check_parents(table, None, &row),
@@ -87,14 +89,33 @@ impl DmlExecutor<'_> {
         check_parents(true)
     }
 
-    /// The source may have computed its generated columns outside strict mode.
-    fn complete_replicated_row(&self, table: &Arc<TableDef>, row: &mut [Value]) -> SqlResult<()> {
-        let mut cells = table.columns.iter().zip(&*row);
-        match cells.find(|(column, value)| value.is_null() && !column.nullable && column.generated.is_none())
-        {
-            Some((column, _)) => Err(SqlError::not_null(&column.name)),
-            None => self.apply_row_expressions(table, row, 1, false),
+    /// Computes the generated columns and checks the row. A stored column keeps the source's value, which may depend
+    /// on settings that the log does not have, such as the time zone.
+    fn complete_replicated_row(
+        &self,
+        table: &Arc<TableDef>,
+        row: &mut [Value],
+        is_from_source: impl Fn(usize) -> bool,
+    ) -> SqlResult<()> {
+        let mut kept = Vec::new();
+        for (position, (column, value)) in table.columns.iter().zip(&*row).enumerate() {
+            match &column.generated {
+                Some(by) if !by.stored || !is_from_source(position) => {}
+                _ if value.is_null() && !column.nullable => return Err(SqlError::not_null(&column.name)),
+                Some(_) => kept.push((column.id, value.clone())),
+                None => {}
+            }
         }
+        let mut convert = |value, column: &ColumnDef| match kept.iter().find(|(id, _)| *id == column.id) {
+            Some((_, value)) => Ok(value.clone()),
+            // The source may have written the row outside strict mode.
+            None => self.convert_value(value, column, 1, false),
+        };
+        self.with_row_expressions(table, |rules| {
+            rules.map_or(Ok(()), |rules| {
+                rules.apply(self.engine, table, row, &<[Value]>::to_vec, &mut convert)
+            })
+        })
     }
 
     /// Finds a row by a unique key, or else by all the values of its image.
@@ -118,7 +139,11 @@ impl DmlExecutor<'_> {
             let entry = index_entry(table, index, &row, &Key::new());
             return with_txn(&self.engine.slot, |txn| txn.get(&entry.key, ReadMode::Update));
         }
-        if image.iter().all(Option::is_none) {
+        if image
+            .iter()
+            .zip(&table.columns)
+            .all(|(value, column)| value.is_none() || column.generated.is_some())
+        {
             return Ok(None);
         }
         let all = index_range(table.id, ROW_INDEX);
@@ -148,11 +173,10 @@ impl DmlExecutor<'_> {
             range.start = key_after(last);
             for (key, row) in rows {
                 let row = decode_row(table, &row)?;
-                if image
-                    .iter()
-                    .zip(&row)
-                    .all(|(wanted, value)| wanted.as_ref().is_none_or(|wanted| wanted == value))
-                {
+                // An import computes the generated columns again.
+                if image.iter().zip(&row).zip(&table.columns).all(|((wanted, value), column)| {
+                    column.generated.is_some() || wanted.as_ref().is_none_or(|wanted| wanted == value)
+                }) {
                     return Ok(Some(key));
                 }
             }

@@ -36,6 +36,8 @@ pub(crate) struct SourceRecord {
     pub(crate) manifest_of: Option<String>,
     /// Why replication has stopped.
     pub(crate) error: Option<ReplicationError>,
+    /// The progress's revision at the last command, so that a stop and a start in quick succession are noticed.
+    pub(crate) revision: u64,
 }
 
 impl SourceRecord {

@@ -67,6 +67,10 @@ pub(crate) fn damaged_event(reason: impl std::fmt::Display) -> SqlError {
     )
 }
 
+pub(crate) fn unsupported_event(what: &str, advice: &str) -> SqlError {
+    SqlError::new(1235, format!("Borealis cannot replicate {what}. {advice}"))
+}
+
 /// Runs code of the decoder, which panics on some malformed events.
 pub(crate) fn decoding<T, E: From<SqlError>>(body: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
     catch_unwind(AssertUnwindSafe(body))

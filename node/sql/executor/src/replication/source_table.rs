@@ -114,6 +114,11 @@ impl SourceTable {
         Ok(Self { table: table.clone(), columns })
     }
 
+    /// Returns whether the source has a counterpart of a local column.
+    pub(crate) fn has_column(&self, position: usize) -> bool {
+        self.columns.iter().any(|(_, local)| *local == Some(position))
+    }
+
     /// Calls `visit` with the old and the new image of each row.
     pub(crate) fn for_each_row(
         &self,
@@ -150,8 +155,7 @@ impl SourceTable {
         let mut image = vec![None; self.table.columns.len()];
         for (bit, index) in present.iter().enumerate() {
             let (column, position) = &self.columns[*index];
-            // Generated columns are computed here.
-            let position = position.filter(|position| self.table.columns[*position].generated.is_none());
+            let position = position.filter(|position| !self.table.columns[*position].is_virtual());
             let value = match nulls[bit / 8] >> (bit % 8) & 1 {
                 1 => Value::Null,
                 _ => column.read(data, position.map(|position| &self.table.columns[position]))?,

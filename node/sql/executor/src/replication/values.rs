@@ -8,7 +8,7 @@ use mysql_common::io::ParseBuf;
 use node_sql_types::charset::decode_exactly;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::json::{Json, JsonNumber};
+use node_sql_types::json::{INTERNAL_JSON_PREFIX, Json, JsonNumber};
 use node_sql_types::schema::ColumnDef;
 use node_sql_types::temporal::{AllowedZeroDates, DateTime, format_time};
 use node_sql_types::time_zone::SqlTimeZone;
@@ -74,7 +74,8 @@ impl SourceColumn {
         let value = match parsed {
             BinlogValue::Value(value) => value,
             BinlogValue::Jsonb(document) => {
-                return Ok(to_json(document.parse().map_err(damaged_event)?).to_string().into());
+                let document = to_json(document.parse().map_err(damaged_event)?);
+                return Ok(format!("{INTERNAL_JSON_PREFIX}{document}").into());
             }
             BinlogValue::JsonDiff(_) => return Err(damaged_event("a complete row has a partial JSON value")),
         };

@@ -18,12 +18,13 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
 
 use super::Session;
-use super::call::DiscardSink;
 use crate::connection::BindValues;
 use crate::dml::DmlExecutor;
 use crate::replication::deployment::now_ms;
 use crate::replication::records::Progress;
-use crate::replication::source::{Failure, SourceMessage, SourceStream, damaged_event, decoding};
+use crate::replication::source::{
+    Failure, SourceMessage, SourceStream, damaged_event, decoding, unsupported_event,
+};
 use crate::replication::source_table::SourceTable;
 use crate::rows::with_txn;
 
@@ -66,10 +67,6 @@ pub(super) struct Applier<'a> {
     pub(super) batched: usize,
     /// The number of transactions that still get their own commit, so that an error stops at the right one.
     unbatched: usize,
-}
-
-fn unsupported_event(what: &str, advice: &str) -> SqlError {
-    SqlError::new(1235, format!("Borealis cannot replicate {what}. {advice}"))
 }
 
 fn statement_format_error() -> SqlError {
@@ -228,18 +225,21 @@ impl<'a> Applier<'a> {
         if self.transaction.is_some() {
             return Err(damaged_event("a transaction has no end"));
         }
-        if event.is_tagged() {
+        if event.is_tagged() && !self.progress.skips_next {
             return Err(unsupported_event("tagged GTIDs", "Do not set a tag in gtid_next on the source"));
         }
+        let gtid = (has_gtid && !event.is_tagged())
+            .then(|| (SourceId(u128::from_be_bytes(event.sid())), event.gno()));
+        let is_applied = gtid.is_some_and(|(source, number)| self.progress.gtids.contains(source, number));
         self.transaction = Some(SourceTransaction {
-            gtid: has_gtid.then(|| (SourceId(u128::from_be_bytes(event.sid())), event.gno())),
+            gtid,
             fingerprint: TransactionFingerprint {
                 micros: event.immediate_commit_timestamp(),
                 connection: 0,
                 size: event.tx_length(),
             },
             has_begun: false,
-            is_skipped: self.progress.skips_next,
+            is_skipped: self.progress.skips_next || is_applied,
         });
         Ok(())
     }
@@ -298,7 +298,7 @@ impl<'a> Applier<'a> {
             _ if !has_begun => self.apply_statement(query, text, seconds, Some(end)),
             _ if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") => {
                 self.open_transaction()?;
-                self.session.query(&query.query(), false, &mut DiscardSink)
+                self.session.run_replicated_savepoint(&query.query())
             }
             _ => match text
                 .strip_suffix(b" START TRANSACTION")
@@ -385,7 +385,7 @@ impl<'a> Applier<'a> {
         executor.lock_table_definition(&source.table)?;
         let mut last_found = None;
         let applied = source.for_each_row(rows, |before, after| {
-            executor.apply_replicated_row(&source.table, (before, after), &mut last_found)
+            executor.apply_replicated_row(source, (before, after), &mut last_found)
         });
         applied.map_err(|mut error| {
             let kind = match (rows.columns_before_image(), rows.columns_after_image()) {

@@ -76,8 +76,8 @@ impl Session {
             _ => None,
         };
         let text = std::mem::take(&mut self.ddl_text);
-        let progress = self.replicated.as_ref().map(|statement| statement.progress.clone());
-        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), progress));
+        let source = self.replicated.as_ref().map(|statement| statement.source.clone());
+        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), source));
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };
@@ -102,7 +102,9 @@ impl Session {
             let changed = self.populate_table(table, select, logged.zip(filling), values)?;
             return self.complete_dml(changed, sink);
         }
-        if let Ddl::CreateRoutine { routine, .. } = ddl {
+        if let Ddl::CreateRoutine { routine, .. } = ddl
+            && self.adopt_routine_creator(routine)?
+        {
             self.grant_creator_privileges(routine)?;
         }
         self.track_temporary_rename(original);

@@ -6,19 +6,21 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_parser::ast::{EventSpec, VariableScope};
-use node_sql_parser::lexer::decode_statement;
+use node_sql_parser::lexer::{TokenKind, decode_statement, tokenize};
 use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
-use node_sql_types::schema::programs::EventStatus;
+use node_sql_types::schema::programs::{EventStatus, Routine};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 use super::Session;
 use super::call::DiscardSink;
+use crate::binary_log::SourceDdl;
 use crate::replication::deployment::Deployment;
 use crate::replication::records::Progress;
-use crate::replication::source::damaged_event;
+use crate::replication::source::{damaged_event, unsupported_event};
 
 const ROW_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', timestamp = DEFAULT, lc_time_names = 'en_US', \
     sql_mode = '', autocommit = 1, transaction_isolation = 'READ-COMMITTED', transaction_read_only = 0, \
@@ -26,9 +28,19 @@ const ROW_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', timestamp =
 
 /// The statement of a source that the applier is running.
 pub(super) struct ReplicatedStatement {
-    /// The progress after the statement.
-    pub(super) progress: Progress,
+    pub(super) source: SourceDdl,
     invoker: Option<AccountName>,
+}
+
+/// Returns whether a statement names the character set utf8mb4 without a collation.
+fn uses_default_utf8mb4_collation(text: &str, mode: SqlMode) -> SqlResult<bool> {
+    let is = |token: &TokenKind, word: &str| matches!(token, TokenKind::Word(text) | TokenKind::Quoted(text) | TokenKind::Str(text) if text.eq_ignore_ascii_case(word));
+    let tokens: Vec<_> = tokenize(text, mode)?
+        .into_iter()
+        .map(|token| token.tok)
+        .filter(|token| !is(token, "DEFAULT"))
+        .collect();
+    Ok(tokens.windows(2).any(|pair| is(&pair[0], "utf8mb4") && !is(&pair[1], "COLLATE")))
 }
 
 impl Session {
@@ -53,8 +65,24 @@ impl Session {
         seconds: u32,
         progress: &Progress,
     ) -> SqlResult<()> {
-        let invoker = self.adopt_event_settings(event, seconds)?;
+        let settings = StatementSettings::decode(event.status_vars_raw());
+        let settings = settings.ok_or_else(|| damaged_event("the settings of a statement are cut short"))?;
+        let source = SourceDdl {
+            progress: progress.clone(),
+            has_auto_increment_step: settings.has_auto_increment_step,
+        };
+        let has_other_default =
+            settings.utf8mb4_collation.is_some_and(|id| id != Collation::default().info().id);
+        let invoker = self.adopt_event_settings(settings, seconds)?;
         let text = self.charsets().0.map_or_else(|| decode_statement(text), |charset| charset.decode(text));
+        if has_other_default
+            && uses_default_utf8mb4_collation(&text, self.context.session.lock().variables.sql_mode())?
+        {
+            return Err(unsupported_event(
+                "a statement that depends on default_collation_for_utf8mb4",
+                "Run it here with COLLATE clauses, and skip it",
+            ));
+        }
         // The event of CREATE DATABASE names the database that does not exist yet.
         let database = self.schema_view().database(&fold_name(event.schema().into_owned()))?;
         let accounts = self.schema_view().accounts()?;
@@ -66,7 +94,7 @@ impl Session {
             database.iter().for_each(|database| session.variables.set_database_collation(database.collation));
             session.database = database.map(|database| database.name);
         }
-        self.replicated = Some(ReplicatedStatement { progress: progress.clone(), invoker });
+        self.replicated = Some(ReplicatedStatement { source, invoker });
         let result = self.query(&text, false, &mut DiscardSink);
         self.replicated = None;
         self.run_as(&Account::default());
@@ -79,6 +107,22 @@ impl Session {
             result => result?,
         }
         self.reset_replication_settings()
+    }
+
+    /// Runs a source's SAVEPOINT or ROLLBACK TO, whose name has the quotes of that session's SQL mode.
+    pub(super) fn run_replicated_savepoint(&mut self, text: &str) -> SqlResult<()> {
+        self.set_replication_variable("sql_mode", "ANSI_QUOTES".into())?;
+        self.query(text, false, &mut DiscardSink)?;
+        self.set_replication_variable("sql_mode", "".into())
+    }
+
+    /// Lets the applier act as the account that has created a routine, whose automatic grants are not logged. Returns
+    /// false if that account does not exist here.
+    pub(super) fn adopt_routine_creator(&self, routine: &Routine) -> SqlResult<bool> {
+        let Some(statement) = &self.replicated else { return Ok(true) };
+        let creator =
+            statement.invoker.clone().unwrap_or_else(|| AccountName::from_definer(&routine.definer));
+        Ok(self.schema_view().accounts()?.get(&creator).map(|account| self.run_as(account)).is_some())
     }
 
     fn run_as(&self, account: &Account) {
@@ -104,13 +148,15 @@ impl Session {
     }
 
     /// Returns the account that CURRENT_USER means.
-    fn adopt_event_settings(&self, event: &QueryEvent<'_>, seconds: u32) -> SqlResult<Option<AccountName>> {
+    fn adopt_event_settings(
+        &self,
+        settings: StatementSettings,
+        seconds: u32,
+    ) -> SqlResult<Option<AccountName>> {
         let set = |name, value| self.set_replication_variable(name, value);
         let collation = |id| {
             Collation::by_id(id).ok_or_else(|| SqlError::new(1273, format!("Unknown collation: '{id}'")))
         };
-        let settings = StatementSettings::decode(event.status_vars_raw());
-        let settings = settings.ok_or_else(|| damaged_event("the settings of a statement are cut short"))?;
         if let Some([client, connection, server]) = settings.collations {
             set("character_set_client", collation(client)?.info().charset.into())?;
             set("collation_connection", collation(connection)?.name().into())?;

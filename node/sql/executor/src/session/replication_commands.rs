@@ -179,7 +179,7 @@ impl LockedState<'_> {
             uses_gtids,
             started_on,
             manifest_of: volume,
-            error: None,
+            ..SourceRecord::default()
         }));
         Ok(())
     }
@@ -396,7 +396,8 @@ fn change_state(
     state.apply(command)?;
     if state.has_changed {
         state.progress.write(state.txn, wait)?;
-        SourceRecord::write(state.source.as_ref(), state.txn)?;
+        let source = state.source.map(|source| SourceRecord { revision: state.progress.revision, ..source });
+        SourceRecord::write(source.as_ref(), state.txn)?;
     }
     Ok(())
 }
