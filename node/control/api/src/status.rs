@@ -9,6 +9,7 @@ use crate::{ClusterMode, Fault, InstanceSettings, NodeTlsMode, SettingsGeneratio
 /// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
+#[allow(clippy::large_enum_variant, reason = "the crds crate has released these variants without a box")]
 pub enum NodeStatus {
     /// The status of a database instance.
     Instance(InstanceStatus),
