@@ -317,7 +317,9 @@ def follow_through_faults(mysql: MySql, targets: list[Target], kills: int, seed:
                 wait_until(lambda target=target: is_running(target), "the new writer")  # type: ignore[misc]
     finally:
         workload.stop()
-    require_equal(workload.unexpected, {}, "errors of the workload")
+    # MySQL interrupts the running statements when it shuts down.
+    unexpected = {error: count for error, count in workload.unexpected.items() if not error.startswith("(1317,")}
+    require_equal(unexpected, {}, "errors of the workload")
     for target in targets:
         target.verify("after the faults")
     return restarts

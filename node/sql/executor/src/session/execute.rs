@@ -128,9 +128,7 @@ impl Session {
                 return self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink);
             }
             Statement::SetRdsConfiguration(query) => return self.set_rds_configuration(query, values, sink),
-            Statement::Replication(request) => {
-                return self.execute_replication_request(request, values, sink);
-            }
+            Statement::Replication(request) => return self.execute_replication(request, values, sink),
             Statement::Unsupported(feature) => return Err(SqlError::unsupported(*feature)),
             Statement::SetRole(choice) => self.set_role(choice)?,
             Statement::GetDiagnostics(file_requested) => {

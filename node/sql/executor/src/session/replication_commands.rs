@@ -226,7 +226,7 @@ impl LockedState<'_> {
 }
 
 impl Session {
-    pub(super) fn execute_replication_request(
+    pub(super) fn execute_replication(
         &mut self,
         request: &ReplicationRequest<Query>,
         values: BindValues<'_>,
