@@ -34,7 +34,7 @@ The suites run separately, so each row names its own commit of Borealis. A `+` m
 
 def about(title: str) -> str:
     """Whom a row is about, without the version and what else is new with a run."""
-    return re.split(r"[,:]| v?\d", title.strip("| "))[0].lower()
+    return re.split(r"[,:]| v?\d| \|", title.strip("| "))[0].lower()
 
 
 def put(page: Path, titles: Sequence[str], line: str) -> None:
