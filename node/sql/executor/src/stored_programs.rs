@@ -9,7 +9,7 @@ use node_sql_catalog::schema::stored_program::{CompiledRoutine, convert_for_vari
 use node_sql_catalog::session::caller_state::CallerState;
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_frontend::{TranslateContext, translate_program_statement};
-use node_sql_parser::ast::Transaction;
+use node_sql_parser::ast::{ReplicationRequest, Transaction};
 use node_sql_parser::stored_program::{SqlFragment, StoredProgram};
 use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
@@ -236,6 +236,9 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
                 Err(SqlError::not_allowed_in_function_or_trigger("Dynamic SQL"))
             }
             Statement::Flush { .. } => Err(SqlError::not_allowed_in_function_or_trigger("FLUSH")),
+            Statement::Replication(ReplicationRequest::Reset) => {
+                Err(SqlError::not_allowed_in_function_or_trigger("RESET"))
+            }
             _ => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         }?;
         self.engine.context.session.lock().row_count = 0;

@@ -7,7 +7,7 @@ use super::ddl::VISIBILITY;
 use super::replica_text::Rewrite;
 use crate::ast::{
     AlterAction, AlterItem, CollationSpec, ColumnPosition, Command, DdlCommand, PartitionChange,
-    QualifiedName, Statement, TableElement, ViewOrProgramOptions,
+    QualifiedName, ReplicationRequest, Statement, TableElement, ViewOrProgramOptions,
 };
 use crate::lexer::TokenKind;
 
@@ -39,7 +39,6 @@ fn has_misplaced_partition_clause(items: &[AlterItem]) -> bool {
     })
 }
 
-use crate::ast::ReplicationRequest;
 impl Parser<'_> {
     pub(crate) fn parse_alter(&mut self) -> SqlResult<Statement> {
         if self.skip_word("SYSTEM REPLICATION") {

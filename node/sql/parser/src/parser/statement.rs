@@ -10,11 +10,10 @@ use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
 use super::expression::NILADIC_FUNCTIONS;
-use crate::ast::ReplicationRequest;
 use crate::ast::{
     CollationSpec, Command, DdlCommand, DiagnosticItem, ExplainFormat, Expr, IntoTarget, MAX_XID_PART_BYTES,
-    SetAssignment, Show, ShowKind, ShowStatement, Statement, Transaction, VariablePrefix, VariableScope,
-    XaStartMode, XaStatement, Xid,
+    ReplicationRequest, SetAssignment, Show, ShowKind, ShowStatement, Statement, Transaction, VariablePrefix,
+    VariableScope, XaStartMode, XaStatement, Xid,
 };
 use crate::identifiers::{canonical_database, check_database_name};
 use crate::lexer::TokenKind;
