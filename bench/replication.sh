@@ -44,6 +44,8 @@ catch_up() {
 }
 
 login=(--mysql-port="$source" --mysql-user=root --mysql-db=sbtest)
+# The threads of sysbench race to load the client's plugin for caching_sha2_password.
+sql "$source" "SET sql_log_bin = 0; ALTER USER CURRENT_USER IDENTIFIED WITH mysql_native_password BY ''"
 sql "$source" "CREATE DATABASE sbtest"
 oltp oltp_insert $rows "${login[@]}" prepare
 for client in on_replica volume; do catch_up $client >/dev/null; done
