@@ -14,6 +14,7 @@ use node_tables::catalog_rows::{
 use node_tables::definition::{FIRST_TABLE_ID, TableDef, TableState};
 use serde::{Deserialize, Serialize};
 
+use super::head::wait_for_file_number;
 use super::{BinaryLog, Head, LOCK_WAIT};
 
 /// The catalog row that says whether the log should be on.
@@ -98,9 +99,15 @@ impl BinaryLog {
             return Ok(());
         }
         while !self.flag_tables(switch)? {}
+        // A copied volume does not know the files of the history that it abandons, which may be from this very second.
+        let is_copy = head.current.number > 0 && head.current.source != self.settings.source;
+        let first_file = self.settings.unused_file_number() + u32::from(is_copy);
+        if switch.is_on {
+            wait_for_file_number(first_file.max(head.current.number + 1));
+        }
         // A transaction that is logged only in part has committed before the last flag. The log starts after it.
         self.catch_up()?;
-        while !self.transaction(|txn| self.discard_outbox_and_start(txn, switch, has_gtids))? {}
+        while !self.transaction(|txn| self.discard_outbox_and_start(txn, switch, first_file, has_gtids))? {}
         Ok(())
     }
 
@@ -122,6 +129,7 @@ impl BinaryLog {
         &self,
         txn: &mut dyn StoreTxn,
         switch: LogSwitch,
+        first_file: u32,
         has_gtids: bool,
     ) -> SqlResult<bool> {
         let mut head = Head::read(txn)?;
@@ -137,7 +145,7 @@ impl BinaryLog {
             entry.record.chunk_keys().into_iter().try_for_each(|key| txn.delete(key))?;
         }
         if is_last {
-            let number = self.settings.unused_file_number().max(head.current.number + 1);
+            let number = first_file.max(head.current.number + 1);
             // One purged GTID stands for the changes that the log lacks, so that no earlier reader can continue.
             let missing =
                 if head.current.source == self.settings.source { head.current.next_gtid() } else { 1 };

@@ -1,7 +1,10 @@
 //! The row that describes the whole log, and those of its closed files.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use node_binlog::{LogFile, SourceId};
 use node_core::injected_bugs::{InjectedBug, is_injected};
+use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::log_rows::Index;
 use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
@@ -37,6 +40,17 @@ impl LogSettings {
     /// Returns a file number that no log has used before this second.
     pub(crate) fn unused_file_number(&self) -> u32 {
         self.now.saturating_sub(FILE_NUMBER_EPOCH).max(CLOCK_FILE_NUMBER_MIN)
+    }
+}
+
+/// Waits for the second that gives a file its number, unless the clock has been set back.
+pub(crate) fn wait_for_file_number(number: u32) {
+    const WAIT_MAX: Duration = Duration::from_secs(2);
+    let due = UNIX_EPOCH + Duration::from_secs(u64::from(FILE_NUMBER_EPOCH) + u64::from(number));
+    while let Ok(rest) = due.duration_since(runtime::system_time())
+        && (Duration::from_nanos(1)..=WAIT_MAX).contains(&rest)
+    {
+        runtime::park_timeout(rest);
     }
 }
 
