@@ -124,9 +124,10 @@ def run_binary_log(tools: Tools, kills: int, seed: int, *, is_quick: bool) -> Re
 def run_replication(tools: Tools, kills: int, seed: int) -> Report:
     """Any difference ends the run."""
     tools.install("mysql-replication==1.0.17")
-    from binary_log import inbound
+    from binary_log import identity, inbound
 
     cases, summary = inbound.run(KEPT, kills, seed)
+    cases += identity.run(KEPT)
     return Report(f"| {TITLES['replication']} | {summary} | 100.0 % |", cases)
 
 
@@ -137,7 +138,7 @@ def run_blue_green(tools: Tools) -> Report:
 
     blue_green.install()
     with concurrent.futures.ProcessPoolExecutor(1, initializer=apart) as alone:
-        return Report(f"| {TITLES['blue-green']} | {alone.submit(blue_green.run).result()} | 100.0 % |", 3)
+        return Report(f"| {TITLES['blue-green']} | {alone.submit(blue_green.run).result()} | 100.0 % |", 4)
 
 
 def run_isolated(part: str, tools: Tools) -> Report:

@@ -6,9 +6,11 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, Opts, Row};
 use serde_json::{Value, json};
 
+use crate::binary_log::position;
 use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, rounds, run,
 };
+use crate::variables::result;
 
 const LOGGED: &str = "  parameters:\n    binlog_format: ROW\n    gtid_mode: \"ON\"\n";
 
@@ -16,7 +18,7 @@ fn manifest(instances: u32) -> TestManifest {
     TestManifest { instances, extra_spec: LOGGED, ..TestManifest::small() }
 }
 
-fn login_of(source: &PlaygroundFixture) -> Value {
+pub(crate) fn login_of(source: &PlaygroundFixture) -> Value {
     let login = Opts::from(source.address("cluster"));
     json!({
         "host": "127.0.0.1", "port": login.get_tcp_port(), "user": login.get_user(), "password": login.get_pass(),
@@ -24,7 +26,7 @@ fn login_of(source: &PlaygroundFixture) -> Value {
     })
 }
 
-fn follow(target: &mut Conn, connection: &Value, start: &Value) {
+pub(crate) fn follow(target: &mut Conn, connection: &Value, start: &Value) {
     let command = json!({ "set_source": { "connection": connection, "start": start } });
     run(target, "STOP REPLICA");
     target.exec_drop("ALTER SYSTEM REPLICATION ?", (command.to_string(),)).expect("the source is valid");
@@ -33,10 +35,10 @@ fn follow(target: &mut Conn, connection: &Value, start: &Value) {
 
 fn status(target: &mut Conn, column: &str) -> String {
     let row: Row = target.query_first("SHOW REPLICA STATUS").expect("the status").expect("a source");
-    row.get(column).expect("the column")
+    row.get::<Option<String>, _>(column).expect("the column").unwrap_or_else(|| "NULL".to_owned())
 }
 
-fn wait_for_status(target: &mut Conn, column: &str, expected: &str) {
+pub(crate) fn wait_for_status(target: &mut Conn, column: &str, expected: &str) {
     let found = poll(DEFAULT_TIMEOUT, || (status(target, column) == expected).then_some(()));
     let errors = ["Last_SQL_Error", "Last_IO_Error"].map(|column| status(target, column));
     assert!(found.is_some(), "{column} is {}, not {expected}: {errors:?}", status(target, column));
@@ -182,4 +184,112 @@ fn variables_limit_the_size_of_events_and_allow_other_types() {
     run(&mut admin, "SET GLOBAL replica_max_allowed_packet = DEFAULT");
     run(&mut admin, "START REPLICA");
     require_equal_rows(&source, &target);
+}
+
+fn follow_from_now(target: &PlaygroundFixture, source: &PlaygroundFixture) {
+    let (file, position) = position(&mut source.connect("cluster"));
+    let start = json!({ "coordinates": { "file": file, "position": position } });
+    follow(&mut target.connect("cluster"), &login_of(source), &start);
+}
+
+/// Both clusters have the same `@@server_id`.
+#[test]
+fn change_does_not_return_to_the_cluster_that_has_made_it() {
+    for extra_spec in [LOGGED, "  parameters: {binlog_format: ROW}\n"] {
+        let manifest = TestManifest { extra_spec, ..manifest(1) };
+        let one = PlaygroundFixture::up(&manifest, &[]);
+        let other = one.start_sibling(&manifest.yaml(), &[]);
+        follow_from_now(&one, &other);
+        follow_from_now(&other, &one);
+        run(&mut one.connect("cluster"), "CREATE TABLE t SELECT 1 AS session, 1 AS n");
+        require_equal_rows(&one, &other);
+        run(&mut other.connect("cluster"), "INSERT INTO t VALUES (2, 2)");
+        for (source, target) in [(&other, &one), (&one, &other), (&other, &one)] {
+            require_equal_rows(source, target);
+            assert_eq!(
+                query_value(&mut target.connect("cluster"), "SELECT COUNT(*) FROM t"),
+                2,
+                "{extra_spec}"
+            );
+        }
+    }
+}
+
+#[test]
+fn blocked_replica_shows_its_lag_and_what_it_waits_for() {
+    let source = PlaygroundFixture::up(&manifest(1), &[]);
+    let target = source.start_sibling(&manifest(1).yaml(), &[]);
+    let (mut writer, mut admin, mut holder) =
+        (source.connect("cluster"), target.connect("cluster"), target.connect("cluster"));
+    follow_from_now(&target, &source);
+    run(&mut writer, "CREATE TABLE t (session INT PRIMARY KEY, n INT) SELECT 1 AS session, 1 AS n");
+    require_equal_rows(&source, &target);
+    for (lock, change, task) in [
+        ("SELECT * FROM t", "ALTER TABLE t ADD note TEXT", "ALTER TABLE t"),
+        ("SELECT * FROM t FOR UPDATE", "UPDATE t SET n = 2", "changes to app.t"),
+    ] {
+        wait_for_status(&mut admin, "Seconds_Behind_Source", "0");
+        run(&mut holder, &format!("BEGIN; {lock}"));
+        run(&mut writer, change);
+        let ((file, end), gtids) = (position(&mut writer), result(&mut writer, "SELECT @@gtid_executed"));
+        let last = format!("{}:{}", &gtids[..36], gtids.rsplit(['-', ':']).next().expect("a number"));
+        let state = format!(
+            "Replica is applying {task}, and waiting for a lock of connection {}",
+            holder.connection_id()
+        );
+        wait_for_status(&mut admin, "Replica_SQL_Running_State", &state);
+        wait_for_status(&mut admin, "Read_Source_Log_Pos", &end.to_string());
+        let waits = |seconds: f32| {
+            format!(
+                "SELECT SOURCE_POS_WAIT('{file}', {end}, {seconds}), WAIT_FOR_EXECUTED_GTID_SET('{last}', {seconds})"
+            )
+        };
+        assert_eq!(result(&mut admin, &waits(0.5)), "-1,1");
+        assert!(status(&mut admin, "Seconds_Behind_Source").parse::<u64>().expect("a lag") >= 1);
+        assert_ne!(status(&mut admin, "Exec_Source_Log_Pos"), end.to_string());
+        run(&mut holder, "ROLLBACK");
+        assert_eq!(result(&mut admin, &waits(30.0)), "0,0");
+    }
+    let states = "SELECT receiver.service_state, applier.service_state FROM performance_schema.replication_connection_status \
+                  AS receiver, performance_schema.replication_applier_status_by_worker AS applier";
+    assert_eq!(result(&mut admin, states), "ON,ON");
+    run(&mut admin, "STOP REPLICA");
+    assert_eq!(result(&mut admin, states), "OFF,OFF");
+    assert_eq!(result(&mut admin, "SELECT MASTER_POS_WAIT('mysql-bin-changelog.000001', 4)"), "NULL");
+    for setting in ["replica_exec_mode = IDEMPOTENT", "sql_slave_skip_counter = 1"] {
+        assert_eq!(result(&mut admin, &format!("SET GLOBAL {setting}")), "1235");
+    }
+}
+
+#[test]
+fn gtids_of_a_dump_are_stored_by_mysqls_rules_in_both_modes() {
+    const DUMPED: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
+    let set = |session: &mut Conn, value: String| {
+        error_code(&session.exec_drop("SET @@GLOBAL.GTID_PURGED = ?", (value,)))
+    };
+    let multi_master = TestManifest { extra_spec: "", ..TestManifest::multi_master() };
+    for (manifest, writer, other) in [(multi_master, "it-0", "it-1"), (manifest(2), "cluster", "reader")] {
+        let cluster = PlaygroundFixture::up(&manifest, &[]);
+        let mut session = cluster.connect(writer);
+        assert_eq!(set(&mut session, format!("+{DUMPED}:1-5")), None);
+        assert_eq!(set(&mut session, format!("+{DUMPED}:5-6")), Some(3546));
+        assert_eq!(set(&mut session, format!("{DUMPED}:2-9")), Some(3546));
+        let own = result(&mut session, "SELECT @@server_uuid");
+        assert_eq!(set(&mut session, format!("+{own}:999")), Some(3546));
+        assert_eq!(set(&mut session, "+nonsense".to_owned()), Some(1772));
+        assert_eq!(set(&mut session, format!("{DUMPED}:1-9")), None);
+        let mut reader = cluster.connect(other);
+        let wait = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{DUMPED}:1-9', 30); SELECT @@gtid_purged");
+        assert_eq!(result(&mut reader, &wait), format!("{DUMPED}:1-9"));
+        if other == "reader" {
+            assert_eq!(set(&mut reader, format!("+{DUMPED}:10")), Some(1290));
+            // A replica that lacks the dump cannot get it from the log.
+            let replica = cluster.start_sibling(&TestManifest::small().yaml(), &[]);
+            let mut admin = replica.connect("cluster");
+            follow(&mut admin, &login_of(&cluster), &json!({ "after_gtids": "" }));
+            wait_for_status(&mut admin, "Last_IO_Errno", "13114");
+            run(&mut session, "CALL mysql.rds_gtid_purged('')");
+            assert_eq!(result(&mut session, "SELECT @@gtid_purged"), "");
+        }
+    }
 }

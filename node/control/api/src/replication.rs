@@ -111,6 +111,8 @@ pub enum ReplicationCommand {
     SkipError,
     /// Replaces the set of GTIDs that count as applied, while replication is stopped.
     SetAppliedGtids(String),
+    /// Executes `SET GLOBAL gtid_purged` with this value.
+    SetPurgedGtids(String),
     /// Follows a manifest, and can be repeated. A new source starts at its position, and a change keeps the progress.
     /// `None` resets a source that a manifest has set.
     ApplyManifest(Option<ReplicationSource>),
@@ -149,6 +151,16 @@ pub struct ReplicationError {
     pub time_ms: u64,
 }
 
+/// A change that the applier has started and not committed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ApplierTask {
+    /// Changes of rows in the table with this name.
+    Rows(String),
+    /// DDL, of which this has the first words. The rest may have a password's hash.
+    Statement(String),
+}
+
 /// The state of a cluster that has a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -165,8 +177,31 @@ pub struct ReplicationStatus {
     pub source_uuid: String,
     /// The position in the source's log up to which all transactions are committed here.
     pub applied: LogCoordinates,
-    /// The age of the transaction that is being applied, or 0 at the end of the log. `None` unless running.
+    /// The age of the first transaction that is not committed here. At the end of the log, this is the time since the
+    /// source's last heartbeat. `None` unless running.
     pub seconds_behind: Option<u64>,
+    /// What the applier is working on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub task: Option<ApplierTask>,
+    /// The IDs of the client connections for whose locks the applier waits.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub blocked_by: Vec<u64>,
+}
+
+impl ReplicationStatus {
+    /// Describes the task and what it waits for, as in "applying ALTER TABLE t, and waiting for a lock of connection 9".
+    pub fn describe_task(&self) -> Option<String> {
+        let task = match self.task.as_ref()? {
+            ApplierTask::Rows(table) => format!("applying changes to {table}"),
+            ApplierTask::Statement(words) => format!("applying {words}"),
+        };
+        let connections: Vec<_> = self.blocked_by.iter().map(u64::to_string).collect();
+        Some(match &connections[..] {
+            [] => task,
+            [one] => format!("{task}, and waiting for a lock of connection {one}"),
+            all => format!("{task}, and waiting for locks of connections {}", all.join(", ")),
+        })
+    }
 }
 
 impl fmt::Display for ReplicationStatus {

@@ -27,6 +27,7 @@ use crate::accounts::administrator::Administrator;
 use crate::accounts::login_cache::PasswordDigestCache;
 use crate::accounts::{Account, AccountUsageTracker};
 use crate::performance_schema::PerformanceSchema;
+use crate::replication::ApplierActivity;
 use crate::schema::fulltext_search::RowCountCache;
 use crate::schema::statistics::StatisticsCache;
 use crate::session::deadlock_log::DeadlockLog;
@@ -164,6 +165,7 @@ pub struct InstanceState {
     pub log_metrics: LogMetrics,
     /// The connection that reads the binary log for each replica's UUID or server ID.
     pub log_readers: Mutex<HashMap<String, u64>>,
+    pub applier: Mutex<ApplierActivity>,
 }
 
 impl InstanceState {
@@ -192,6 +194,7 @@ impl InstanceState {
             store: OnceLock::new(),
             log_metrics: LogMetrics::default(),
             log_readers: Mutex::default(),
+            applier: Mutex::default(),
         }
     }
 

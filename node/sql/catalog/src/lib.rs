@@ -17,6 +17,7 @@ pub mod parameters;
 pub mod performance_schema;
 pub mod plan;
 pub mod replica_fault;
+pub mod replication;
 pub mod schema;
 pub mod session;
 pub mod status;

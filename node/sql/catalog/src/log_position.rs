@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use node_binlog_store::LogStatus;
+use node_binlog_store::{GtidState, LogStatus};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::context::InstanceState;
@@ -70,16 +70,23 @@ impl InstanceState {
     pub fn position_variable(&self, name: &str, killed: Arc<AtomicBool>) -> SqlResult<String> {
         let is_purged = name.eq_ignore_ascii_case("gtid_purged");
         let request = if is_purged { PositionRequest::Sequenced } else { PositionRequest::OfRows };
-        match self.binary_log_position(request, killed)? {
-            LogPosition::Closed | LogPosition::Unknown { has_gtids: false } => Ok(String::new()),
+        let gtids = self.gtid_state(request, killed)?;
+        Ok(if is_purged { gtids.purged } else { gtids.executed }.to_string())
+    }
+
+    /// Returns the executed and the purged GTIDs, which include other servers' even while the log is off.
+    pub fn gtid_state(&self, request: PositionRequest, killed: Arc<AtomicBool>) -> SqlResult<GtidState> {
+        match self.binary_log_position(request, killed.clone())? {
+            LogPosition::Closed | LogPosition::Unknown { has_gtids: false } => {
+                let executed = self.binary_log(killed)?.replicated_gtids()?;
+                Ok(GtidState { purged: executed.clone(), executed })
+            }
             LogPosition::Unknown { has_gtids: true } => Err(SqlError::new(
                 1235,
                 "A read replica cannot tell which GTIDs its rows contain. \
                  Read gtid_executed on a writer, or run mysqldump with --set-gtid-purged=OFF",
             )),
-            LogPosition::Known(status) => {
-                Ok(if is_purged { status.purged } else { status.executed }.to_string())
-            }
+            LogPosition::Known(status) => Ok(status.gtids),
         }
     }
 }

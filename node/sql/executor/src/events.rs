@@ -19,15 +19,13 @@ use node_sql_types::schema::programs::EventStatus;
 use node_store_api::keys::index_prefix;
 use node_store_api::row_store::{Key, LockWait, ReadMode, RowStore, StoreTxn, TxnOptions};
 use node_tables::catalog_rows::{all_events_range, decode, encode, event_key, scan_all};
+use node_tables::definition::EVENT_RUNS_TABLE_ID;
 
 use crate::binary_log::log_expired_event;
 use crate::session::{Session, SessionInterrupt, SessionManager};
 
 /// Maximum number of events that run concurrently.
 const RUNNING_MAX: usize = 64;
-/// Id of the internal table whose index 0 records the last run of each event. It is separate from the catalog, so
-/// that running an event does not invalidate cached query plans.
-pub(crate) const EVENT_RUNS_TABLE_ID: u32 = 1;
 
 /// Returns the key of the row that records an event's last run.
 pub(crate) fn last_run_key(database: &str, name: &str) -> Key {

@@ -1,10 +1,12 @@
-//! SQL functions for sets of GTIDs.
+//! SQL functions for sets of GTIDs, and those that wait for replication.
 
 use std::time::{Duration, Instant};
 
+use node_api::replication::LogCoordinates;
 use node_binlog::GtidSet;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::log_position::{LogPosition, PositionRequest};
+use node_sql_catalog::log_position::PositionRequest;
+use node_sql_catalog::replication::ReplicaState;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 
@@ -21,6 +23,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(gtid_set(args, 0)?.subtract(&gtid_set(args, 1)?).to_string().into())
     }),
     function("wait_for_executed_gtid_set(text[, real]) int?, changing, allowed in tables", wait_for_set),
+    function(
+        "source_pos_wait master_pos_wait(text, whole[, real, text]) int?, changing, allowed in tables",
+        wait_for_position,
+    ),
 ];
 
 fn gtid_set(args: &Args<'_>, at: usize) -> FunctionResult<GtidSet> {
@@ -37,19 +43,56 @@ fn wait_for_set(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return Err(SqlError::wrong_arguments("WAIT_FOR_EXECUTED_GTID_SET.").into());
     }
     loop {
-        let status =
-            match ctx.instance.binary_log_position(PositionRequest::Sequenced, args.kill_signal().flag())? {
-                LogPosition::Known(status) if status.current.has_gtids => status,
-                _ => {
-                    let text = "Cannot use WAIT_FOR_EXECUTED_GTID_SET when GTID_MODE = OFF.";
-                    return Err(SqlError::new(3062, text).into());
-                }
-            };
-        if awaited.is_subset(&status.executed) {
+        let executed =
+            ctx.instance.gtid_state(PositionRequest::Sequenced, args.kill_signal().flag())?.executed;
+        // Unlike MySQL, a cluster without `gtid_mode` can follow a source by GTIDs.
+        if !ctx.instance.variables.requests_gtids()
+            && executed.is_empty()
+            && replica_state(args, ctx)?.is_none()
+        {
+            let text = "Cannot use WAIT_FOR_EXECUTED_GTID_SET when GTID_MODE = OFF.";
+            return Err(SqlError::new(3062, text).into());
+        }
+        if awaited.is_subset(&executed) {
             return Ok(Value::Int(0));
         }
         if seconds > 0.0 && began.elapsed().as_secs_f64() >= seconds {
             return Ok(Value::Int(1));
+        }
+        args.kill_signal().wait(POLL_INTERVAL);
+        args.kill_signal().check()?;
+    }
+}
+
+fn replica_state(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<Option<ReplicaState>> {
+    let store = ctx.instance.binary_log(args.kill_signal().flag())?.store;
+    Ok(ReplicaState::load(&*store, &ctx.instance)?)
+}
+
+/// Returns 0 once this instance has the source's log up to a position, or -1 after the timeout. The result is NULL if
+/// replication is stopped, or if the name or the channel is not the source's.
+fn wait_for_position(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let (file, began) = (args.text(0)?.into_owned(), Instant::now());
+    let awaited = LogCoordinates { file, position: args.int(1)?.max(0).unsigned_abs() };
+    let seconds = args.get(2).double().unwrap_or(0.0);
+    if seconds < 0.0 {
+        return Err(SqlError::wrong_arguments("SOURCE_POS_WAIT.").into());
+    }
+    let has_channel = args.len() > 3 && !args.text(3)?.is_empty();
+    let Some((stem, _)) = awaited.file.rsplit_once('.').filter(|_| !has_channel) else {
+        return Ok(Value::Null);
+    };
+    loop {
+        let replica = replica_state(args, ctx)?.filter(|it| it.source.is_started(&ctx.instance));
+        let Some(applied) = replica.map(|it| it.progress.applied) else { return Ok(Value::Null) };
+        if applied.file.rsplit_once('.').is_some_and(|(applied, _)| applied != stem) {
+            return Ok(Value::Null);
+        }
+        if applied.has_reached(&awaited) {
+            return Ok(Value::Int(0));
+        }
+        if seconds > 0.0 && began.elapsed().as_secs_f64() >= seconds {
+            return Ok(Value::Int(-1));
         }
         args.kill_signal().wait(POLL_INTERVAL);
         args.kill_signal().check()?;

@@ -15,7 +15,7 @@ use node_tables::definition::{FIRST_TABLE_ID, TableDef, TableState};
 use serde::{Deserialize, Serialize};
 
 use super::head::wait_for_file_number;
-use super::{BinaryLog, Head, LOCK_WAIT};
+use super::{BinaryLog, Head, LOCK_WAIT, Progress};
 
 /// The catalog row that says whether the log should be on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,21 +70,26 @@ impl BinaryLog {
             // On a new volume, the log is complete from the start.
             if counter.is_none() && txn.scan(&databases_range(), false, 1, ReadMode::Latest)?.is_empty() {
                 txn.seal(&binary_log_key(), None)?;
-                self.start_history(
-                    &mut head,
-                    switch,
-                    LogFile { number: 1, first_gtid: 1, has_gtids, ..LogFile::default() },
-                );
+                let first = LogFile { number: 1, first_gtid: 1, has_gtids, ..LogFile::default() };
+                self.start_history(txn, &mut head, switch, first)?;
             }
             head.write(txn)
         })
     }
 
-    fn start_history(&self, head: &mut Head, switch: LogSwitch, first: LogFile) {
+    fn start_history(
+        &self,
+        txn: &mut dyn StoreTxn,
+        head: &mut Head,
+        switch: LogSwitch,
+        first: LogFile,
+    ) -> SqlResult<()> {
         let super::LogSettings { source, server_id, server_version, now, .. } = self.settings;
         (head.generation, head.is_open) = (switch.generation, switch.is_on);
         (head.first_file, head.closed_bytes) = (first.number, 0);
         head.current = LogFile { source, server_id, server_version, created: now, ..first };
+        head.unlogged_gtids = Progress::read(txn)?.gtids;
+        Ok(())
     }
 
     fn is_complete(&self, head: &Head, switch: LogSwitch) -> bool {
@@ -149,11 +154,8 @@ impl BinaryLog {
             // One purged GTID stands for the changes that the log lacks, so that no earlier reader can continue.
             let missing =
                 if head.current.source == self.settings.source { head.current.next_gtid() } else { 1 };
-            self.start_history(
-                &mut head,
-                switch,
-                LogFile { number, first_gtid: missing + 1, has_gtids, ..LogFile::default() },
-            );
+            let first = LogFile { number, first_gtid: missing + 1, has_gtids, ..LogFile::default() };
+            self.start_history(txn, &mut head, switch, first)?;
         }
         head.write(txn).map(|()| is_last)
     }

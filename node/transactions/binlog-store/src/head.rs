@@ -2,14 +2,14 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use node_binlog::{LogFile, SourceId};
+use node_binlog::{GtidSet, LogFile, SourceId};
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::log_rows::Index;
 use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{decode, encode_with_format, stamp};
-use node_tables::format_versions::BINARY_LOG;
+use node_tables::format_versions::{BINARY_LOG, SOURCE_IDENTITY};
 use serde::{Deserialize, Serialize};
 
 use super::{LOCK_WAIT, LogSettings};
@@ -34,6 +34,12 @@ pub struct Head {
     pub(crate) first_stored_file: u32,
     /// For recent processes, a counter below which their outbox is empty. Scans skip those deleted rows.
     pub(crate) outbox_floors: Vec<(u64, u64)>,
+    /// Other servers' GTIDs whose changes the volume has but the log lacks, such as those of a dump.
+    #[serde(default)]
+    pub(crate) unlogged_gtids: GtidSet,
+    /// Whether any page has ever had a replicated transaction, which earlier releases cannot read.
+    #[serde(default)]
+    pub(crate) has_source_identities: bool,
 }
 
 impl LogSettings {
@@ -72,9 +78,20 @@ impl Head {
         if is_current { Ok(()) } else { Err(SqlError::deadlock()) }
     }
 
+    /// Locks the latest row, and returns `None` if the log has never been on.
+    pub(crate) fn lock_latest(txn: &mut dyn StoreTxn, wait: LockWait) -> SqlResult<Option<Self>> {
+        txn.lock(&Index::Head.key(&[]), wait)?.as_deref().map(decode).transpose()
+    }
+
     pub(crate) fn write(mut self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
         self.revision += 1;
-        Ok(txn.put(Index::Head.key(&[]), encode_with_format(BINARY_LOG, self.revision, &self)?)?)
+        let format = if self.has_source_identities { SOURCE_IDENTITY } else { BINARY_LOG };
+        Ok(txn.put(Index::Head.key(&[]), encode_with_format(format, self.revision, &self)?)?)
+    }
+
+    /// Returns the GTIDs that this volume has assigned.
+    pub(crate) fn own_gtids(&self, source: SourceId) -> GtidSet {
+        GtidSet::before(source, if self.current.source == source { self.current.next_gtid() } else { 1 })
     }
 
     /// Returns the size of all retained files.
@@ -98,13 +115,10 @@ impl Head {
 
     pub(crate) fn rotate(&mut self, txn: &mut dyn StoreTxn, settings: &LogSettings) -> SqlResult<()> {
         let next = LogFile {
-            number: self.current.number + 1,
+            server_id: settings.server_id,
             server_version: settings.server_version,
             created: settings.now,
-            first_gtid: self.current.next_gtid(),
-            transactions: 0,
-            transaction_bytes: 0,
-            ..self.current.clone()
+            ..self.current.next_file()
         };
         let closed = LogFile { closed: Some(settings.now), ..std::mem::replace(&mut self.current, next) };
         self.closed_bytes += closed.size();

@@ -11,6 +11,7 @@ mod activation;
 mod catch_up;
 mod head;
 mod origin;
+mod progress;
 mod reader;
 mod retention;
 mod sequencer;
@@ -29,6 +30,7 @@ use sha2::{Digest, Sha256};
 pub use activation::{LogSwitch, is_logging};
 pub use head::Head;
 pub use origin::{CloneOrigin, TransactionFingerprint};
+pub use progress::{Progress, add_unlogged_gtids};
 pub use reader::LogReader;
 pub use retention::PurgeLimit;
 
@@ -66,12 +68,18 @@ pub struct BinaryLog {
     pub killed: Arc<AtomicBool>,
 }
 
-/// The extent of an open log. Both sets are empty while GTIDs are off.
+/// The values of `gtid_executed` and `gtid_purged`. While GTIDs are off, they have only those of other servers.
+#[derive(Default)]
+pub struct GtidState {
+    pub executed: GtidSet,
+    pub purged: GtidSet,
+}
+
+/// The extent of an open log.
 #[derive(Default)]
 pub struct LogStatus {
     pub current: LogFile,
-    pub executed: GtidSet,
-    pub purged: GtidSet,
+    pub gtids: GtidState,
 }
 
 impl BinaryLog {
@@ -116,14 +124,25 @@ impl BinaryLog {
     pub fn status(&self) -> SqlResult<Option<LogStatus>> {
         self.transaction(|txn| {
             let Some(head) = Head::read_open(txn, self.settings.source)? else { return Ok(None) };
-            if !head.current.has_gtids {
-                return Ok(Some(LogStatus { current: head.current, ..LogStatus::default() }));
+            let (mut executed, mut purged) = (Progress::read(txn)?.gtids, head.unlogged_gtids.clone());
+            if head.current.has_gtids {
+                executed = executed.union(&head.own_gtids(self.settings.source));
+                let first = head.file(txn, head.first_file)?.unwrap_or_default();
+                purged = purged.union(&first.previous_gtids());
             }
-            let purged =
-                head.file(txn, head.first_file)?.map(|file| file.previous_gtids()).unwrap_or_default();
-            let executed = GtidSet::before(head.current.source, head.current.next_gtid());
-            Ok(Some(LogStatus { current: head.current, executed, purged }))
+            let gtids = GtidState { purged: purged.intersection(&executed), executed };
+            Ok(Some(LogStatus { current: head.current, gtids }))
         })
+    }
+
+    /// Returns the GTIDs of other servers that this instance has applied.
+    pub fn replicated_gtids(&self) -> SqlResult<GtidSet> {
+        self.transaction(|txn| Ok(Progress::read(txn)?.gtids))
+    }
+
+    /// Returns the GTIDs that this volume has assigned, even if the log is now off.
+    pub fn own_gtids(&self) -> SqlResult<GtidSet> {
+        self.transaction(|txn| Ok(Head::read(txn)?.own_gtids(self.settings.source)))
     }
 
     /// Returns the retained files, oldest first. There are none if the log is not open.

@@ -3,11 +3,11 @@
 //! A clone has the rows of its source's log up to the head that it has copied, and those of the copied outbox. The
 //! source logs these entries later, among others that the clone lacks, so a position alone is not enough.
 
-use node_binlog::SourceId;
+use node_binlog::{GtidSet, SourceId};
 use node_sql_types::error::SqlResult;
 use node_store_api::log_rows::{Index, corrupt_row};
 use node_store_api::outbox::Entry;
-use node_store_api::row_store::{ReadMode, StoreTxn};
+use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{decode, encode, scan_all};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,9 @@ pub struct CloneOrigin {
     pub position: u64,
     /// The transactions after the position that the clone has.
     pub included: Vec<TransactionFingerprint>,
+    /// The source's own GTIDs up to the position, or `None` if its transactions were anonymous.
+    #[serde(default)]
+    pub gtids: Option<GtidSet>,
 }
 
 impl BinaryLog {
@@ -39,6 +42,22 @@ impl BinaryLog {
         let row = txn.get(&Index::Origin.key(&[]), ReadMode::Snapshot)?;
         let origin: Option<CloneOrigin> = row.as_deref().map(decode).transpose()?;
         Ok(origin.filter(|origin| origin.clone == self.settings.source))
+    }
+
+    /// Lets the readers of a clone's source continue here by GTIDs. A new history otherwise refuses them, because it
+    /// starts with a purged GTID of its own. The source's GTIDs must be recorded as applied instead.
+    pub fn continue_history_of_origin(&self, txn: &mut dyn StoreTxn, wait: LockWait) -> SqlResult<()> {
+        let is_unused = |head: &Head| {
+            let file = &head.current;
+            head.is_open
+                && (file.source, file.number) == (self.settings.source, head.first_file)
+                && (file.first_gtid, file.transactions) == (2, 0)
+        };
+        let Some(mut head) = Head::lock_latest(txn, wait)?.filter(is_unused) else { return Ok(()) };
+        // The first events of a file depend on its first GTID, so the file gets another name.
+        head.first_file += 1;
+        (head.current.number, head.current.first_gtid) = (head.first_file, 1);
+        head.write(txn)
     }
 
     /// Call this with the locked head, before it or the outbox changes.
@@ -59,6 +78,7 @@ impl BinaryLog {
             file: file.number,
             position: file.end_of_transactions(),
             included,
+            gtids: file.has_gtids.then(|| head.own_gtids(file.source)),
         };
         Ok(txn.put(Index::Origin.key(&[]), encode(0, &origin)?)?)
     }

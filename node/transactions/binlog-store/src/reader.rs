@@ -1,6 +1,8 @@
 //! Reads the log as a stream of events. No snapshot stays open while a client receives them.
 
-use node_binlog::{DumpStart, EventWriter, FIRST_POSITION, GtidSet, LogFile, StoredEvent, parse_file_name};
+use node_binlog::{
+    DumpStart, EventWriter, FIRST_POSITION, Gtid, GtidSet, LogFile, StoredEvent, parse_file_name,
+};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::log_rows::{Index, corrupt_row};
 use node_store_api::outbox::{Body, Page, Record, decompress};
@@ -34,7 +36,8 @@ pub struct LogReader {
 }
 
 /// Finds the last file before which the client lacks nothing.
-fn file_for_gtids<'f>(files: &'f [LogFile], current: &LogFile, known: &GtidSet) -> SqlResult<&'f LogFile> {
+fn file_for_gtids<'f>(files: &'f [LogFile], head: &Head, known: &GtidSet) -> SqlResult<&'f LogFile> {
+    let current = &head.current;
     if !current.has_gtids {
         return Err(fatal(
             "Cannot start in AUTO_POSITION mode: this server has GTID_MODE = OFF instead of ON",
@@ -43,8 +46,9 @@ fn file_for_gtids<'f>(files: &'f [LogFile], current: &LogFile, known: &GtidSet) 
     if known.contains_any_from(current.source, current.next_gtid()) {
         return Err(fatal("Replica has more GTIDs than the source has, using the source's SERVER_UUID"));
     }
-    files.iter().rfind(|file| file.previous_gtids().is_subset(known)).ok_or_else(|| {
-        let missing = files[0].previous_gtids().subtract(known);
+    let missing_before = |file: &LogFile| file.previous_gtids().union(&head.unlogged_gtids).subtract(known);
+    files.iter().rfind(|file| missing_before(file).is_empty()).ok_or_else(|| {
+        let missing = missing_before(&files[0]);
         fatal(format!("Cannot replicate because the source purged required binary logs. The missing transactions are '{missing}'"))
     })
 }
@@ -54,11 +58,10 @@ impl LogReader {
         log.catch_up()?;
         log.flush()?;
         let files = log.files()?;
-        let current = files.last().ok_or_else(|| fatal("Binary log is not open"))?;
+        let head =
+            log.head()?.filter(|_| !files.is_empty()).ok_or_else(|| fatal("Binary log is not open"))?;
         let (file, start, known) = match start {
-            DumpStart::Except(known) => {
-                (file_for_gtids(&files, current, &known)?, FIRST_POSITION, Some(known))
-            }
+            DumpStart::Except(known) => (file_for_gtids(&files, &head, &known)?, FIRST_POSITION, Some(known)),
             DumpStart::Position(name, position) => {
                 let file =
                     files.iter().find(|file| name.is_empty() || parse_file_name(&name) == Some(file.number));
@@ -101,9 +104,12 @@ impl LogReader {
         for (_, page) in pages {
             let page = Page::decode(page).map_err(corrupt_row)?;
             self.skip_to(page.start)?;
-            (page.first_index..)
-                .zip(page.records)
-                .try_for_each(|(index, it)| self.send_transaction(log, &it, index, sink))?;
+            let LogFile { source, first_gtid, has_gtids, .. } = self.writer.file;
+            let mut own_numbers = first_gtid + page.first_index - page.replicated_before..;
+            for (index, record) in (page.first_index..).zip(page.records) {
+                let gtid = record.header.source_gtid().or_else(|| Some((source, own_numbers.next()?)));
+                self.send_transaction(log, &record, index, gtid.filter(|_| has_gtids), sink)?;
+            }
         }
         Ok(true)
     }
@@ -150,21 +156,24 @@ impl LogReader {
         log: &BinaryLog,
         record: &Record,
         index: u64,
+        gtid: Option<Gtid>,
         sink: Sink<'_>,
     ) -> SqlResult<()> {
-        let (file, header) = (&self.writer.file, &record.header);
-        if self.known.is_some() && !file.has_gtids {
-            return Err(fatal("Cannot replicate anonymous transaction when AUTO_POSITION = 1"));
-        }
-        let is_known =
-            self.known.as_ref().is_some_and(|known| known.contains(file.source, file.first_gtid + index));
+        let header = &record.header;
+        let is_known = match (&self.known, gtid) {
+            (None, _) => false,
+            (Some(known), Some((source, number))) => known.contains(source, number),
+            (Some(_), None) => {
+                return Err(fatal("Cannot replicate anonymous transaction when AUTO_POSITION = 1"));
+            }
+        };
         if is_known || self.writer.position + header.size <= self.start {
             self.writer.position += header.size;
             self.has_skipped = is_known;
             return Ok(());
         }
         self.report_skipped(sink)?;
-        let events = self.writer.start_transaction(header, index);
+        let events = self.writer.start_transaction(header, index, gtid);
         self.send(&events, sink)?;
         if let Body::Inline(events) = &record.body {
             self.send_stored(record, &decompress(events)?, sink)?;

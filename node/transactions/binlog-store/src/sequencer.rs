@@ -72,17 +72,17 @@ impl BinaryLog {
                 return Ok(true);
             }
             head.lock(txn)?;
-            let mut page = Page::header(head.current.end_of_transactions(), head.current.transactions);
+            let mut page = Page::header(&head.current);
             let is_full = |head: &Head| {
                 head.current.transaction_bytes >= self.settings.file_bytes_max
                     && head.can_rotate(&self.settings)
             };
-            let mut entries = entries.iter();
-            for entry in entries.by_ref() {
-                head.remove_from_outbox(txn, entry)?;
+            let mut entries = entries.into_iter();
+            for mut entry in entries.by_ref() {
+                head.remove_from_outbox(txn, &entry)?;
+                head.has_source_identities |= entry.record.header.source.is_some();
+                entry.record.header = head.current.append(entry.record.header);
                 entry.record.encode(&mut page);
-                head.current.transactions += 1;
-                head.current.transaction_bytes += entry.record.header.size;
                 if page.len() >= PAGE_BYTES_MAX || is_full(&head) {
                     break;
                 }

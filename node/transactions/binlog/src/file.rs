@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::{CHECKSUM_BYTES, EventType, HEADER_BYTES, StoredEvent, event_size};
 use crate::query::{SUPPRESS_USE, query_body};
-use crate::{GtidSet, Origin, SourceId};
+use crate::{Gtid, GtidSet, Origin, SourceId, SourceIdentity};
 
 /// The position of a file's first event, after the magic number.
 pub const FIRST_POSITION: u64 = 4;
@@ -21,6 +21,10 @@ const POST_HEADER_BYTES: [u8; 41] = [
 const GTID_BODY_BYTES: usize = 62;
 const BEGIN_BODY_BYTES: usize = 19;
 const XID_BODY_BYTES: usize = 8;
+// The flags of a stored transaction header.
+const IS_DDL: u8 = 1;
+const HAS_SOURCE: u8 = 2;
+const CREATES_TABLE: u8 = 4;
 
 pub fn file_name(number: u32) -> String {
     format!("{FILE_PREFIX}{number:06}")
@@ -35,29 +39,63 @@ pub fn parse_file_name(name: &str) -> Option<u32> {
 pub struct TransactionHeader {
     pub origin: Origin,
     pub is_ddl: bool,
+    /// Whether a CREATE TABLE precedes the rows.
+    pub creates_table: bool,
     /// The size in a file, including the events that enclose the stored ones.
     pub size: u64,
+    /// Set for a transaction that was replicated from another server.
+    pub source: Option<SourceIdentity>,
 }
 
 impl TransactionHeader {
-    pub(crate) fn new(origin: Origin, mut events: &[u8]) -> Self {
-        let is_ddl = events.first() == Some(&EventType::QUERY.0);
+    pub(crate) fn new(origin: Origin, is_ddl: bool, mut events: &[u8]) -> Self {
+        let creates_table = !is_ddl && events.first() == Some(&EventType::QUERY.0);
         let enclosing: &[usize] =
             if is_ddl { &[GTID_BODY_BYTES] } else { &[GTID_BODY_BYTES, BEGIN_BODY_BYTES, XID_BODY_BYTES] };
         let stored = std::iter::from_fn(|| StoredEvent::take(&mut events)).map(|event| event.body.len());
-        Self { origin, is_ddl, size: stored.chain(enclosing.iter().copied()).map(event_size).sum() }
+        let size = stored.chain(enclosing.iter().copied()).map(event_size).sum();
+        Self { origin, is_ddl, creates_table, size, source: None }
+    }
+
+    pub fn source_gtid(&self) -> Option<Gtid> {
+        self.source?.gtid
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_u64(self.origin.micros);
         out.put_u32(self.origin.connection);
-        out.push(self.is_ddl.into());
+        let flags =
+            [(self.is_ddl, IS_DDL), (self.source.is_some(), HAS_SOURCE), (self.creates_table, CREATES_TABLE)];
+        out.push(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).sum());
         out.put_u32(self.size as u32);
+        if let Some(SourceIdentity { server_id, gtid }) = self.source {
+            // Release 0.3.0 takes this for a length that no outbox entry has, and fails instead of misreading it.
+            out.put_u16(u16::MAX);
+            out.put_u32(server_id);
+            let (source, number) = gtid.unwrap_or_default();
+            out.put_u128(source.0);
+            out.put_u64(number);
+        }
     }
 
     pub fn decode(bytes: &mut impl Buf) -> Result<Self, bytes::TryGetError> {
         let origin = Origin { micros: bytes.try_get_u64()?, connection: bytes.try_get_u32()? };
-        Ok(Self { origin, is_ddl: bytes.try_get_u8()? != 0, size: bytes.try_get_u32()?.into() })
+        let (flags, size) = (bytes.try_get_u8()?, bytes.try_get_u32()?.into());
+        let mut source = None;
+        if flags & HAS_SOURCE != 0 {
+            bytes.try_get_u16()?;
+            let (server_id, uuid, number) =
+                (bytes.try_get_u32()?, bytes.try_get_u128()?, bytes.try_get_u64()?);
+            source =
+                Some(SourceIdentity { server_id, gtid: (number != 0).then_some((SourceId(uuid), number)) });
+        }
+        Ok(Self {
+            origin,
+            is_ddl: flags & IS_DDL != 0,
+            creates_table: flags & CREATES_TABLE != 0,
+            size,
+            source,
+        })
     }
 }
 
@@ -76,15 +114,56 @@ pub struct LogFile {
     pub first_gtid: u64,
     pub transactions: u64,
     pub transaction_bytes: u64,
+    /// The number of transactions that have another server's GTID, and those GTIDs.
+    #[serde(default)]
+    pub replicated_transactions: u64,
+    #[serde(default)]
+    pub replicated_gtids: GtidSet,
+    /// Other servers' GTIDs in the earlier files.
+    #[serde(default)]
+    pub previous_replicated_gtids: GtidSet,
 }
 
 impl LogFile {
     pub fn next_gtid(&self) -> u64 {
-        self.first_gtid + if self.has_gtids { self.transactions } else { 0 }
+        self.first_gtid + if self.has_gtids { self.transactions - self.replicated_transactions } else { 0 }
+    }
+
+    /// Counts a transaction, and returns its header for this file. A log has each GTID only once, so a transaction
+    /// from a source that has reused its numbers gets a GTID of this server.
+    pub fn append(&mut self, mut header: TransactionHeader) -> TransactionHeader {
+        if let Some(identity) = &mut header.source {
+            identity.gtid = identity.gtid.filter(|&(source, number)| {
+                self.has_gtids
+                    && !self.replicated_gtids.contains(source, number)
+                    && !self.previous_replicated_gtids.contains(source, number)
+            });
+        }
+        if let Some((source, number)) = header.source_gtid() {
+            self.replicated_gtids.insert(source, number);
+            self.replicated_transactions += 1;
+        }
+        self.transactions += 1;
+        self.transaction_bytes += header.size;
+        header
+    }
+
+    /// Returns the empty file that follows this one.
+    pub fn next_file(&self) -> Self {
+        Self {
+            number: self.number + 1,
+            first_gtid: self.next_gtid(),
+            transactions: 0,
+            transaction_bytes: 0,
+            replicated_transactions: 0,
+            replicated_gtids: GtidSet::default(),
+            previous_replicated_gtids: self.previous_replicated_gtids.union(&self.replicated_gtids),
+            ..self.clone()
+        }
     }
 
     pub fn previous_gtids(&self) -> GtidSet {
-        GtidSet::before(self.source, self.first_gtid)
+        GtidSet::before(self.source, self.first_gtid).union(&self.previous_replicated_gtids)
     }
 
     /// Returns the position after the last transaction.
@@ -125,11 +204,21 @@ pub struct EventWriter {
 
 impl EventWriter {
     fn encode(&self, event: StoredEvent<'_>, time: u32, end: u64, has_checksum: bool) -> Vec<u8> {
+        Self::encode_for_server(self.file.server_id, event, time, end, has_checksum)
+    }
+
+    fn encode_for_server(
+        server_id: u32,
+        event: StoredEvent<'_>,
+        time: u32,
+        end: u64,
+        has_checksum: bool,
+    ) -> Vec<u8> {
         let size = HEADER_BYTES + event.body.len() + if has_checksum { CHECKSUM_BYTES } else { 0 };
         let mut out = Vec::with_capacity(size);
         out.put_u32_le(time);
         out.push(event.kind.0);
-        [self.file.server_id, size as u32, end as u32].into_iter().for_each(|field| out.put_u32_le(field));
+        [server_id, size as u32, end as u32].into_iter().for_each(|field| out.put_u32_le(field));
         out.put_u16_le(event.flags.into());
         out.extend(event.body);
         if has_checksum {
@@ -177,16 +266,20 @@ impl EventWriter {
         self.append(StoredEvent::new(EventType::ROTATE, &body), self.file.closed.unwrap_or(0))
     }
 
-    /// `index` counts the earlier transactions of the file.
-    pub fn start_transaction(&mut self, header: &TransactionHeader, index: u64) -> Vec<Vec<u8>> {
+    /// `index` counts the earlier transactions of the file. `gtid` is `None` for an anonymous transaction.
+    pub fn start_transaction(
+        &mut self,
+        header: &TransactionHeader,
+        index: u64,
+        gtid: Option<Gtid>,
+    ) -> Vec<Vec<u8>> {
         const LOGICAL_CLOCK: u8 = 2;
         const EIGHT_BYTE_LENGTH: u8 = 0xfe;
-        let (kind, source, number) = match self.file.has_gtids {
-            true => (EventType::GTID, self.file.source.0, self.file.first_gtid + index),
-            false => (EventType::ANONYMOUS_GTID, 0, 0),
-        };
-        let mut body = vec![header.is_ddl.into()];
-        body.put_u128(source);
+        let kind = if gtid.is_some() { EventType::GTID } else { EventType::ANONYMOUS_GTID };
+        let (source, number) = gtid.unwrap_or_default();
+        let has_statement = header.is_ddl || header.creates_table;
+        let mut body = vec![has_statement.into()];
+        body.put_u128(source.0);
         body.put_u64_le(number);
         // Each transaction depends on the previous one.
         body.push(LOGICAL_CLOCK);
@@ -207,7 +300,15 @@ impl EventWriter {
     }
 
     pub fn event(&mut self, header: &TransactionHeader, event: StoredEvent<'_>) -> Vec<u8> {
-        self.append(event, (header.origin.micros / 1_000_000) as u32)
+        let server_id = header.source.map_or(self.file.server_id, |source| source.server_id);
+        self.position += event_size(event.body.len());
+        Self::encode_for_server(
+            server_id,
+            event,
+            (header.origin.micros / 1_000_000) as u32,
+            self.position,
+            true,
+        )
     }
 
     pub fn end_transaction(&mut self, header: &TransactionHeader) -> Option<Vec<u8>> {

@@ -26,6 +26,9 @@ impl fmt::Display for SourceId {
     }
 }
 
+/// A transaction's source, and its number there.
+pub type Gtid = (SourceId, u64);
+
 /// For each source, sorted ranges of transaction numbers that neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -64,6 +67,10 @@ impl TryFrom<String> for GtidSet {
 impl GtidSet {
     pub fn sources(&self) -> impl Iterator<Item = (SourceId, &[Range<u64>])> {
         self.0.iter().map(|(source, ranges)| (*source, &ranges[..]))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub fn insert(&mut self, source: SourceId, number: u64) {
@@ -128,7 +135,16 @@ impl GtidSet {
     }
 
     pub fn is_subset(&self, other: &Self) -> bool {
-        self.subtract(other).0.is_empty()
+        self.subtract(other).is_empty()
+    }
+
+    pub fn union(&self, other: &Self) -> Self {
+        let sources = self.sources().chain(other.sources());
+        sources.flat_map(|(source, ranges)| ranges.iter().map(move |range| (source, range.clone()))).collect()
+    }
+
+    pub fn intersection(&self, other: &Self) -> Self {
+        self.subtract(&self.subtract(other))
     }
 
     pub fn subtract(&self, other: &Self) -> Self {
@@ -178,7 +194,11 @@ mod tests {
         for a in 0..128 {
             assert_eq!(GtidSet::parse(&set(a).to_string()), Some(set(a)));
             assert_eq!(GtidSet::decode(&set(a).encode()), Some(set(a)));
-            (0..128).for_each(|b| assert_eq!(set(a).subtract(&set(b)), set(a & !b)));
+            for b in 0..128 {
+                assert_eq!(set(a).subtract(&set(b)), set(a & !b));
+                assert_eq!(set(a).union(&set(b)), set(a | b));
+                assert_eq!(set(a).intersection(&set(b)), set(a & b));
+            }
         }
     }
 }

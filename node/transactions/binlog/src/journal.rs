@@ -3,7 +3,7 @@
 use bytes::BufMut;
 
 use crate::event::{EventType, STORED_HEADER_BYTES, StoredEvent, put_length};
-use crate::{QueryEvent, TransactionHeader};
+use crate::{Gtid, QueryEvent, TransactionHeader};
 
 /// `binlog_row_event_max_size`. A single row may be larger.
 const ROWS_EVENT_BYTES_MAX: usize = 8192;
@@ -16,6 +16,32 @@ pub struct Origin {
     /// Its start, in microseconds since the Unix epoch.
     pub micros: u64,
     pub connection: u32,
+}
+
+/// The names that a replicated transaction keeps on every server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SourceIdentity {
+    /// The ID of the server on which the transaction first ran.
+    pub server_id: u32,
+    pub gtid: Option<Gtid>,
+}
+
+/// The query event of a source's DDL.
+#[derive(Clone, Debug)]
+pub struct SourceStatement {
+    pub flags: u8,
+    pub body: Vec<u8>,
+    /// Whether this is the CREATE TABLE that shares a transaction with the table's first rows.
+    pub precedes_rows: bool,
+}
+
+/// A source's transaction, without its rows.
+#[derive(Clone, Debug, Default)]
+pub struct ReplicatedTransaction {
+    pub identity: SourceIdentity,
+    pub statement: Option<SourceStatement>,
+    /// Whether to log the transaction even if it has changed nothing, so that readers get its GTID.
+    pub is_logged_if_empty: bool,
 }
 
 pub struct RowChange<'a> {
@@ -32,6 +58,9 @@ pub enum Change<'a> {
     Row(RowChange<'a>),
     /// DDL, which must be the transaction's last change. The log has it before the rows.
     Statement(&'a QueryEvent),
+    /// The end of a source's transaction, to which the rows since the previous one belong. A rollback to a savepoint
+    /// does not remove it.
+    Replicated(&'a ReplicatedTransaction),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +76,9 @@ struct RowMark {
 #[derive(Debug, Default)]
 pub struct Journal {
     origin: Origin,
+    /// The source transactions that have ended, with their stored events, and the total size of those.
+    replicated: Vec<(TransactionHeader, Vec<u8>)>,
+    replicated_bytes: usize,
     statements: Vec<Vec<u8>>,
     rows: Vec<u8>,
     marks: Vec<RowMark>,
@@ -56,11 +88,11 @@ pub struct Journal {
 
 impl Journal {
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.statements.is_empty()
+        self.rows.is_empty() && self.statements.is_empty() && self.replicated.is_empty()
     }
 
     pub fn bytes(&self) -> usize {
-        self.rows.len()
+        self.rows.len() + self.replicated_bytes
     }
 
     pub fn begin_statement(&mut self) {
@@ -73,7 +105,26 @@ impl Journal {
         match change {
             Change::Row(row) => self.push_row(row, savepoint),
             Change::Statement(query) => self.statements.push(query.to_stored(origin)),
+            Change::Replicated(transaction) => self.end_replicated(transaction),
         }
+    }
+
+    fn end_replicated(&mut self, transaction: &ReplicatedTransaction) {
+        let mut events = std::mem::take(&mut self.rows);
+        self.marks.clear();
+        self.open_event = None;
+        if let Some(SourceStatement { flags, body, .. }) = &transaction.statement {
+            let mut stored = Vec::new();
+            StoredEvent { kind: EventType::QUERY, flags: *flags, body }.store(&mut stored);
+            events.splice(..0, stored);
+        }
+        if events.is_empty() && !transaction.is_logged_if_empty {
+            return;
+        }
+        let is_ddl = transaction.statement.as_ref().is_some_and(|statement| !statement.precedes_rows);
+        let header = TransactionHeader::new(self.origin, is_ddl, &events);
+        self.replicated_bytes += events.len();
+        self.replicated.push((TransactionHeader { source: Some(transaction.identity), ..header }, events));
     }
 
     fn push_row(&mut self, row: &RowChange<'_>, savepoint: usize) {
@@ -124,8 +175,12 @@ impl Journal {
 
     /// Returns the transactions that the log gets, each with its stored events.
     pub fn finish(self) -> impl Iterator<Item = (TransactionHeader, Vec<u8>)> {
-        let events = self.statements.into_iter().chain(Some(self.rows).filter(|rows| !rows.is_empty()));
-        events.map(move |events| (TransactionHeader::new(self.origin, &events), events))
+        let statements = self.statements.into_iter().map(|events| (true, events));
+        let rows = (!self.rows.is_empty()).then_some((false, self.rows));
+        let own = statements
+            .chain(rows)
+            .map(move |(is_ddl, events)| (TransactionHeader::new(self.origin, is_ddl, &events), events));
+        self.replicated.into_iter().chain(own)
     }
 
     /// Restores the rows of a prepared XA transaction, from the result of [`Self::finish`].

@@ -20,8 +20,10 @@ pub use describe::EventDescription;
 pub use dump_request::{DumpRequest, DumpStart};
 pub use event::{EventType, StoredEvent};
 pub use file::{EventWriter, FIRST_POSITION, LogFile, TransactionHeader, file_name, parse_file_name};
-pub use gtid::{GtidSet, SourceId};
-pub use journal::{Change, Journal, Origin, RowChange};
+pub use gtid::{Gtid, GtidSet, SourceId};
+pub use journal::{
+    Change, Journal, Origin, ReplicatedTransaction, RowChange, SourceIdentity, SourceStatement,
+};
 pub use json::encode_document;
 pub use query::{QueryEvent, StatementSettings};
 pub use table_map::{Column, TableMap, column_layout, put_row_image};

@@ -1,7 +1,7 @@
 //! The rows with which a transaction commits its events.
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
-use node_binlog::TransactionHeader;
+use node_binlog::{LogFile, TransactionHeader};
 use node_core::ids::VersionVector;
 use node_sql_types::error::SqlResult;
 
@@ -129,18 +129,32 @@ pub struct Page {
     pub start: u64,
     /// The number of earlier transactions in the file.
     pub first_index: u64,
+    /// How many of those have another server's GTID.
+    pub replicated_before: u64,
     pub records: Vec<Record>,
 }
 
 impl Page {
-    /// Returns the bytes that precede the records.
-    pub fn header(start: u64, first_index: u64) -> Vec<u8> {
-        [start.to_be_bytes(), first_index.to_be_bytes()].concat()
+    /// Set in the stored `first_index` if `replicated_before` follows it.
+    const HAS_REPLICATED: u64 = 1 << 63;
+
+    /// Returns the bytes that precede the records of a file's next page.
+    pub fn header(file: &LogFile) -> Vec<u8> {
+        let mut out = file.end_of_transactions().to_be_bytes().to_vec();
+        if file.replicated_transactions == 0 {
+            out.put_u64(file.transactions);
+        } else {
+            out.put_u64(file.transactions | Self::HAS_REPLICATED);
+            out.put_u64(file.replicated_transactions);
+        }
+        out
     }
 
     pub fn decode(mut value: Bytes) -> Result<Self, TryGetError> {
-        let mut page =
-            Self { start: value.try_get_u64()?, first_index: value.try_get_u64()?, records: Vec::new() };
+        let (start, index) = (value.try_get_u64()?, value.try_get_u64()?);
+        let replicated_before = if index & Self::HAS_REPLICATED == 0 { 0 } else { value.try_get_u64()? };
+        let first_index = index & !Self::HAS_REPLICATED;
+        let mut page = Self { start, first_index, replicated_before, records: Vec::new() };
         while !value.is_empty() {
             page.records.push(Record::decode(&mut value)?);
         }

@@ -19,6 +19,9 @@ use crate::sort_order::COLLATION_VERSION;
 const SHOWN_KEY_BYTES_MAX: usize = 64;
 /// The ID of the first user table. Smaller IDs belong to the catalog.
 pub const FIRST_TABLE_ID: u32 = 16;
+/// The ID of the internal table whose index 0 has the last run of each event, and whose index 1 has the progress of
+/// replication. It is separate from the catalog, so that these writes do not invalidate cached query plans.
+pub const EVENT_RUNS_TABLE_ID: u32 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexDef {

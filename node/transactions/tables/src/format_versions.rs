@@ -8,6 +8,7 @@
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
 //! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], [`DEAD_RANGES`] and the [`BINARY_LOG`] |
 //! | 6 | inbound [`REPLICATION`] and blue/green deployments |
+//! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -51,8 +52,10 @@ pub const COMPUTED_COLUMNS: u8 = 5;
 pub const BINARY_LOG: u8 = 5;
 /// The format version whose instances follow a replication source, and refuse writes during a switchover.
 pub const REPLICATION: u8 = 6;
+/// The format version whose binary log keeps the server ID and the GTID of a replicated transaction.
+pub const SOURCE_IDENTITY: u8 = 7;
 /// The highest format version that this build can read.
-pub const MAX_SUPPORTED: u8 = REPLICATION;
+pub const MAX_SUPPORTED: u8 = SOURCE_IDENTITY;
 
 /// Fails if this build cannot read the format version.
 pub fn check_supported(version: u8) -> SqlResult<()> {

@@ -9,13 +9,27 @@ use super::GlobalVariables;
 /// The cap is enforced by purging whole files, so it must hold several.
 const FILES_PER_CAP: u64 = 4;
 
-/// What `log_bin` and `binlog_format` ask for, if they are among the parameters.
+/// The parameters that configure the log for the whole cluster.
 #[derive(Default)]
-pub(super) struct LogParameters([Option<bool>; 2]);
+pub(super) struct LogParameters {
+    /// What `log_bin` and `binlog_format` ask for.
+    requests: [Option<bool>; 2],
+    server_id: Option<u32>,
+}
+
+/// Returns a server ID that other servers are unlikely to have. It fits a signed 32-bit integer.
+fn server_id_of(source: SourceId) -> u32 {
+    let folded =
+        source.0.to_be_bytes().as_chunks().0.iter().fold(0, |all, word| all ^ u32::from_be_bytes(*word));
+    1 << 30 | folded >> 2
+}
 
 impl GlobalVariables {
     /// Applies a parameter and returns true, if it is one that turns the log on or off.
     pub(super) fn set_log_parameter(&self, name: &str, variable: &str, value: Option<&str>) -> bool {
+        if variable == "server_id" {
+            self.log_parameters.write().server_id = value.and_then(|text| text.parse().ok());
+        }
         let Some(position) = ["log_bin", "binlog_format"].iter().position(|known| *known == variable) else {
             return false;
         };
@@ -36,12 +50,12 @@ impl GlobalVariables {
                 .insert(name.to_owned(), format!("Setting '{variable}' {reason}")),
             None => self.ineffective_parameters.write().remove(name),
         };
-        self.log_parameters.write().0[position] = request;
+        self.log_parameters.write().requests[position] = request;
         true
     }
 
     pub fn requests_binary_log(&self) -> bool {
-        let requests = self.log_parameters.read().0;
+        let requests = self.log_parameters.read().requests;
         requests.contains(&Some(true)) && !requests.contains(&Some(false))
     }
 
@@ -62,9 +76,12 @@ impl GlobalVariables {
     }
 
     pub fn log_settings(&self, now: u32) -> LogSettings {
+        let source = SourceId::parse(&self.value("server_uuid").text()).unwrap_or_default();
+        // By default, `@@server_id` is the instance's number, which every cluster and most MySQL servers have too.
+        let server_id = self.log_parameters.read().server_id.unwrap_or_else(|| server_id_of(source));
         LogSettings {
-            source: SourceId::parse(&self.value("server_uuid").text()).unwrap_or_default(),
-            server_id: self.number("server_id") as u32,
+            source,
+            server_id,
             server_version: self.version.id(),
             file_bytes_max: self.number("max_binlog_size").min(self.binary_log_bytes_max() / FILES_PER_CAP),
             now,

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use node_binlog::{Change, Origin, QueryEvent};
-use node_binlog_store::is_logging;
+use node_binlog::{Change, Origin, QueryEvent, ReplicatedTransaction};
+use node_binlog_store::{Progress, is_logging};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::schema::event_schedule::EventDef;
@@ -31,7 +31,6 @@ use super::definition_change::DefinitionChange;
 use super::replica_limits::{check_charset_conversion, check_definition};
 use super::rows::log_copied_row;
 use crate::connection::QueryEngine;
-use crate::replication::records::Progress;
 use crate::replication::source::unsupported_event;
 use crate::virtual_columns::VirtualColumns;
 
@@ -45,11 +44,23 @@ pub(crate) enum CopiedRows {
     Unrepeatable,
 }
 
+/// How a source's statement enters this cluster's log.
+#[derive(Clone)]
+pub(crate) enum SourceDdlLogging {
+    /// Unchanged, so that its GTID stands for the same single transaction here as on the source.
+    Copied(Origin, ReplicatedTransaction),
+    /// With the rows that follow it, by the applier.
+    WithRows,
+    /// Like a client's statement, because an instance of an earlier release could not read its identity.
+    AsOwn,
+}
+
 /// What a replication source's statement brings along.
 #[derive(Clone)]
 pub(crate) struct SourceDdl {
     /// The progress that must commit with the statement.
     pub(crate) progress: Progress,
+    pub(crate) logging: SourceDdlLogging,
     /// Whether the source numbers rows with another increment or offset than 1.
     pub(crate) has_auto_increment_step: bool,
 }
@@ -82,6 +93,13 @@ impl LoggedDdl {
         let Some(origin) = super::origin(&engine.context.session.lock()) else { return Ok(()) };
         if !txn.has_writes() || !is_logging(txn)? {
             return Ok(());
+        }
+        match self.source.as_ref().map(|source| &source.logging) {
+            Some(SourceDdlLogging::Copied(origin, copy)) => {
+                return Ok(txn.log(*origin, &Change::Replicated(copy))?);
+            }
+            Some(SourceDdlLogging::WithRows) => return Ok(()),
+            Some(SourceDdlLogging::AsOwn) | None => {}
         }
         let change = DefinitionChange::read(self, txn, engine)?;
         let change = change.as_ref();

@@ -39,6 +39,9 @@ impl QueryEngine {
         holds.acquire_all(locks, &self.context)?;
         Ok(holds)
     }
+    pub(crate) fn metadata_lock_owner(&self) -> u64 {
+        self.metadata_locks.borrow().owner()
+    }
     pub(crate) fn metadata_lock_count(&self) -> usize {
         self.metadata_locks.borrow().count()
     }

@@ -96,6 +96,11 @@ pub(super) fn rows(
             let on = ["ENABLED", "HISTORY"].map(|column| (column, yes_or_no(true)));
             all(vec![any.into_iter().chain(on).collect()])
         }
+        "replication_connection_status"
+        | "replication_applier_status"
+        | "replication_applier_status_by_worker" => {
+            Some(crate::replication::status::performance_schema_rows(table, &ctx.instance)?)
+        }
         "setup_objects" => all(setup_objects_rows()),
         "user_variables_by_thread" => {
             let session = ctx.session.lock();

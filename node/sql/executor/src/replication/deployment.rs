@@ -2,6 +2,7 @@
 
 use node_api::blue_green::{DeploymentRecord, Phase, Side};
 use node_sql_catalog::context::{InstanceState, SessionContext};
+use node_sql_catalog::replication::volume_id;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use node_store_api::row_store::{ReadMode, RowStore, StoreTxn, TxnOptions};
@@ -9,7 +10,6 @@ use node_tables::catalog_rows::{decode, deployment_key, encode_with_format};
 use node_tables::format_versions::REPLICATION;
 use serde::{Deserialize, Serialize};
 
-use super::records::volume_id;
 use crate::connection::QueryEngine;
 use crate::schema::SchemaView;
 

@@ -2,22 +2,26 @@
 
 use std::io::{self, BufRead};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, SyncSender};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
 use mysql::{BinlogRequest, BinlogStream};
 use mysql_common::binlog::consts::{BinlogChecksumAlg, EventType};
-use mysql_common::binlog::events::{Event, TransactionPayloadEvent};
+use mysql_common::binlog::events::{Event, GtidEvent, RotateEvent, TransactionPayloadEvent};
 use mysql_common::packets::{GnoInterval, Sid};
-use node_api::replication::{SourceConnection, SourceTls};
+use node_api::replication::{LogCoordinates, SourceConnection, SourceTls};
+use node_binlog::{Gtid, SourceId};
+use node_binlog_store::Progress;
+use node_locks::Mutex;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use node_sql_catalog::context::InstanceState;
+use node_sql_catalog::replication::{ReceivedEvents, SourceRecord, volume_id};
 use node_sql_types::error::SqlError;
 
-use super::records::{Progress, SourceRecord, volume_id};
-
-const HEARTBEAT: Duration = Duration::from_secs(1);
+/// The lag of an idle replica is the time since the last heartbeat, which must stay well below a second.
+const HEARTBEAT: Duration = Duration::from_millis(200);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The queue has this many slots, and an event takes one for each `SLOT_BYTES` that it starts.
 const QUEUE_SLOTS: usize = 1024;
@@ -77,6 +81,11 @@ pub(crate) fn decoding<T, E: From<SqlError>>(body: impl FnOnce() -> Result<T, E>
         .unwrap_or_else(|_| Err(damaged_event("its lengths are inconsistent").into()))
 }
 
+/// Returns `None` for a tagged GTID, which a set cannot hold.
+pub(crate) fn gtid_of(event: &GtidEvent) -> Option<Gtid> {
+    (!event.is_tagged()).then(|| (SourceId(u128::from_be_bytes(event.sid())), event.gno()))
+}
+
 pub(crate) enum SourceMessage {
     /// An event, and the position in the source's file after it. That is 0 for an event that the file does not have.
     Event(Box<Event>, u64),
@@ -90,9 +99,17 @@ pub(crate) struct SourceStream {
     pub(crate) uuid: String,
     pub(crate) server_id: u64,
     pub(crate) messages: Receiver<SourceMessage>,
+    pub(crate) received: Arc<Mutex<ReceivedEvents>>,
+    /// The source's Unix time at a moment, because its clock may differ from this one.
+    clock: (Duration, Instant),
 }
 
 impl SourceStream {
+    /// Returns how long ago the source's clock showed this Unix time.
+    pub(crate) fn age(&self, micros: u64) -> Duration {
+        (self.clock.0 + self.clock.1.elapsed()).saturating_sub(Duration::from_micros(micros))
+    }
+
     pub(crate) fn open(
         record: &SourceRecord,
         progress: &Progress,
@@ -107,8 +124,9 @@ impl SourceStream {
         };
         let builder = ConnectionBuilder::tcp(host, *port, tls).login(user, password).io_timeout(READ_TIMEOUT);
         let mut connection = builder.connect()?;
-        let (uuid, server_id): (String, u64) =
-            connection.query_first("SELECT @@server_uuid, @@server_id")?.unwrap_or_default();
+        let (uuid, server_id, seconds): (String, u64, f64) =
+            connection.query_first("SELECT @@server_uuid, @@server_id, @@timestamp")?.unwrap_or_default();
+        let clock = (Duration::try_from_secs_f64(seconds).unwrap_or_default(), Instant::now());
         let own_uuid = volume_id(instance);
         let refuse = |text: String| Err(Failure::Source(SqlError::new(ER_FATAL_REPLICA_ERROR, text)));
         if uuid == own_uuid {
@@ -131,7 +149,8 @@ impl SourceStream {
         ))?;
         let request = BinlogRequest::new(instance.variables.log_settings(0).server_id.max(1));
         let request = if record.uses_gtids {
-            let sids = progress.gtids.sources().map(|(source, ranges)| {
+            let executed = progress.gtids.union(&instance.binary_log(Default::default())?.own_gtids()?);
+            let sids = executed.sources().map(|(source, ranges)| {
                 let intervals = ranges.iter().map(|range| GnoInterval::new(range.start, range.end));
                 Sid::new(source.0.to_be_bytes()).with_intervals(intervals.collect())
             });
@@ -143,20 +162,22 @@ impl SourceStream {
         let bytes_max =
             instance.variables.get("replica_max_allowed_packet")?.text().parse().unwrap_or(u32::MAX);
         let (sender, messages) = mpsc::sync_channel(QUEUE_SLOTS);
+        let received = Arc::<Mutex<ReceivedEvents>>::default();
+        let receiver = EventReceiver { sender, bytes_max, received: received.clone() };
         let receive = move || {
-            let receiver = EventReceiver { sender, bytes_max };
             let failure = receiver.forward_events(stream);
             let _ = receiver.sender.send(SourceMessage::Failed(failure));
         };
         let spawned = std::thread::Builder::new().name("replica-io".to_owned()).spawn(receive);
         spawned.map_err(|error| Failure::Connection(SqlError::internal(error)))?;
-        Ok(Self { uuid, server_id, messages })
+        Ok(Self { uuid, server_id, messages, received, clock })
     }
 }
 
 struct EventReceiver {
     sender: SyncSender<SourceMessage>,
     bytes_max: u32,
+    received: Arc<Mutex<ReceivedEvents>>,
 }
 
 impl EventReceiver {
@@ -183,6 +204,7 @@ impl EventReceiver {
             );
             return Err(Failure::Source(SqlError::new(1743, text)));
         }
+        self.record_receipt(&event, end).map_err(damaged_event)?;
         if event.header().event_type() != Ok(EventType::TRANSACTION_PAYLOAD_EVENT) {
             return self.send(event, end);
         }
@@ -196,6 +218,25 @@ impl EventReceiver {
         };
         while let Some(event) = next().map_err(damaged_event)? {
             self.send(event, end)?;
+        }
+        Ok(())
+    }
+
+    fn record_receipt(&self, event: &Event, end: u64) -> io::Result<()> {
+        let mut received = self.received.lock();
+        received.end.position = received.end.position.max(end);
+        match event.header().event_type() {
+            Ok(EventType::ROTATE_EVENT) => {
+                let rotate: RotateEvent<'_> = event.read_event()?;
+                received.end =
+                    LogCoordinates { file: rotate.name().into_owned(), position: rotate.position() };
+            }
+            Ok(EventType::GTID_EVENT) => {
+                if let Some((source, number)) = gtid_of(&event.read_event()?) {
+                    received.gtids.insert(source, number);
+                }
+            }
+            _ => {}
         }
         Ok(())
     }

@@ -1,105 +1,118 @@
-//! What the applier's thread publishes, and how `SHOW REPLICA STATUS` shows it.
+//! The rows of `SHOW REPLICA STATUS` and of the replication tables in `performance_schema`.
 
-use node_api::replication::{ReplicationError, ReplicationState, ReplicationStatus, SourceTls};
+use node_api::replication::{ReplicationError, ReplicationState, SourceTls};
+use node_binlog::GtidSet;
 use node_sql_catalog::context::InstanceState;
+use node_sql_catalog::replication::ReplicaState;
+use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
-use node_sql_types::types::Value;
+use node_sql_types::types::{ColumnType, Value};
+use node_tables::definition::TableDef;
 
-use super::records::{Progress, SourceRecord};
-
-/// The part of the status that is not stored.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ApplierActivity {
-    pub(crate) is_connected: bool,
-    /// Why the last connection has ended.
-    pub(crate) error: Option<ReplicationError>,
-    pub(crate) source_uuid: String,
-    pub(crate) source_server_id: u64,
-    pub(crate) seconds_behind: Option<u64>,
+fn error_code(error: Option<&ReplicationError>) -> Value {
+    u64::from(error.map_or(0, |error| error.code)).into()
 }
 
-impl ApplierActivity {
-    pub(crate) fn status(
-        &self,
-        source: &SourceRecord,
-        progress: &Progress,
-        instance: &InstanceState,
-    ) -> ReplicationStatus {
-        let (state, error) = match (source.is_started(instance), self.is_connected) {
-            (false, _) => (ReplicationState::Stopped, source.error.clone()),
-            (true, false) => (ReplicationState::Connecting, self.error.clone()),
-            (true, true) => (ReplicationState::Running, None),
-        };
-        ReplicationStatus {
-            host: source.connection.host.clone(),
-            port: source.connection.port,
-            state,
-            error,
-            source_uuid: progress.source_uuid.clone(),
-            applied: progress.applied.clone(),
-            seconds_behind: self.seconds_behind.filter(|_| state == ReplicationState::Running),
-        }
-    }
+fn error_text(error: Option<&ReplicationError>) -> Value {
+    error.map_or("", |error| &error.message).into()
+}
 
-    /// Returns the row for these columns, in the notation of `Show::Empty`. There is no relay log, so the positions
-    /// of both threads are the applied one.
-    pub(crate) fn row(
-        &self,
-        columns: &str,
-        source: &SourceRecord,
-        progress: &Progress,
-        instance: &InstanceState,
-    ) -> Vec<Value> {
-        let status = self.status(source, progress, instance);
-        let error =
-            |is_in_applier| status.error.as_ref().filter(|error| error.is_in_applier == is_in_applier);
-        let code = |is_in_applier| u64::from(error(is_in_applier).map_or(0, |error| error.code)).into();
-        let text = |is_in_applier| error(is_in_applier).map_or("", |error| &error.message).into();
-        let time = |is_in_applier| {
-            let format = |error: &ReplicationError| {
-                DateTime::from_micros(error.time_ms as i64 * 1000).format(0).replace('-', "")
-            };
-            error(is_in_applier).map(format).as_ref().map_or("", |time| &time[2..]).into()
-        };
-        let yes = |is_true| if is_true { "Yes" } else { "No" }.into();
-        let (receiver, receiver_state) = match status.state {
-            ReplicationState::Stopped => ("No", ""),
-            ReplicationState::Connecting => ("Connecting", "Connecting to source"),
-            ReplicationState::Running => ("Yes", "Waiting for source to send event"),
-        };
-        let cell = |column: &str| match column
-            .replace("Master", "Source")
-            .replace("Slave", "Replica")
-            .trim_end_matches('#')
-        {
-            "Replica_IO_State" => receiver_state.into(),
-            "Source_Host" => status.host.as_str().into(),
-            "Source_User" => source.connection.user.as_str().into(),
-            "Source_Port" => u64::from(status.port).into(),
-            "Source_Log_File" | "Relay_Source_Log_File" => status.applied.file.as_str().into(),
-            "Read_Source_Log_Pos" | "Exec_Source_Log_Pos" => status.applied.position.into(),
-            "Replica_IO_Running" => receiver.into(),
-            "Replica_SQL_Running" => yes(status.state != ReplicationState::Stopped),
-            "Last_Errno" | "Last_SQL_Errno" => code(true),
-            "Last_Error" | "Last_SQL_Error" => text(true),
-            "Last_SQL_Error_Timestamp" => time(true),
-            "Last_IO_Errno" => code(false),
-            "Last_IO_Error" => text(false),
-            "Last_IO_Error_Timestamp" => time(false),
-            "Skip_Counter" => u64::from(progress.skips_next).into(),
-            "Until_Condition" => "None".into(),
-            "Source_SSL_Allowed" => yes(source.connection.tls != SourceTls::Disabled),
-            "Source_SSL_Verify_Server_Cert" => yes(source.connection.tls == SourceTls::VerifyIdentity),
-            "Seconds_Behind_Source" => status.seconds_behind.into(),
-            "SQL_Remaining_Delay" => Value::Null,
-            "Source_Server_Id" => self.source_server_id.into(),
-            "Source_UUID" if self.is_connected => self.source_uuid.as_str().into(),
-            "Source_UUID" => status.source_uuid.as_str().into(),
-            "Retrieved_Gtid_Set" | "Executed_Gtid_Set" => progress.gtids.to_string().into(),
-            "Auto_Position" => u64::from(source.uses_gtids).into(),
-            _ if column.ends_with('#') => Value::Int(0),
-            _ => "".into(),
-        };
-        columns.split_whitespace().map(cell).collect()
+fn error_time(error: &ReplicationError) -> DateTime {
+    DateTime::from_micros(error.time_ms as i64 * 1000)
+}
+
+fn applier_state(replica: &ReplicaState) -> String {
+    let status = &replica.status;
+    match status.describe_task() {
+        Some(task) => format!("Replica is {task}"),
+        None if status.state == ReplicationState::Stopped => String::new(),
+        None if replica.received.end != status.applied => "Reading event from the relay log".to_owned(),
+        None => "Replica has read all relay log; waiting for more updates".to_owned(),
     }
+}
+
+/// Returns the row of `SHOW REPLICA STATUS` for these columns, in the notation of `Show::Empty`.
+pub(crate) fn status_row(columns: &str, replica: &ReplicaState, executed: &GtidSet) -> Vec<Value> {
+    let ReplicaState { source, progress, status, received, .. } = replica;
+    let time = |is_in_applier| {
+        let time = replica.error(is_in_applier).map(|error| error_time(error).format(0).replace('-', ""));
+        time.as_ref().map_or("", |time| &time[2..]).into()
+    };
+    let yes = |is_true| if is_true { "Yes" } else { "No" }.into();
+    let (receiver, receiver_state) = match status.state {
+        ReplicationState::Stopped => ("No", ""),
+        ReplicationState::Connecting => ("Connecting", "Connecting to source"),
+        ReplicationState::Running => ("Yes", "Waiting for source to send event"),
+    };
+    let cell = |column: &str| match column
+        .replace("Master", "Source")
+        .replace("Slave", "Replica")
+        .trim_end_matches('#')
+    {
+        "Replica_IO_State" => receiver_state.into(),
+        "Source_Host" => status.host.as_str().into(),
+        "Source_User" => source.connection.user.as_str().into(),
+        "Source_Port" => u64::from(status.port).into(),
+        "Source_Log_File" => received.end.file.as_str().into(),
+        "Read_Source_Log_Pos" => received.end.position.into(),
+        "Relay_Source_Log_File" => status.applied.file.as_str().into(),
+        "Exec_Source_Log_Pos" => status.applied.position.into(),
+        "Replica_IO_Running" => receiver.into(),
+        "Replica_SQL_Running" => yes(status.state != ReplicationState::Stopped),
+        "Replica_SQL_Running_State" if column.starts_with("Slave") => {
+            applier_state(replica).replacen("Replica", "Slave", 1).into()
+        }
+        "Replica_SQL_Running_State" => applier_state(replica).into(),
+        "Last_Errno" | "Last_SQL_Errno" => error_code(replica.error(true)),
+        "Last_Error" | "Last_SQL_Error" => error_text(replica.error(true)),
+        "Last_SQL_Error_Timestamp" => time(true),
+        "Last_IO_Errno" => error_code(replica.error(false)),
+        "Last_IO_Error" => error_text(replica.error(false)),
+        "Last_IO_Error_Timestamp" => time(false),
+        "Skip_Counter" => u64::from(progress.skips_next).into(),
+        "Until_Condition" => "None".into(),
+        "Source_SSL_Allowed" => yes(source.connection.tls != SourceTls::Disabled),
+        "Source_SSL_Verify_Server_Cert" => yes(source.connection.tls == SourceTls::VerifyIdentity),
+        "Seconds_Behind_Source" => status.seconds_behind.into(),
+        "SQL_Remaining_Delay" => Value::Null,
+        "Source_Server_Id" => replica.source_server_id.into(),
+        "Source_UUID" => replica.source_uuid.as_str().into(),
+        "Retrieved_Gtid_Set" => received.gtids.to_string().into(),
+        "Executed_Gtid_Set" => executed.to_string().into(),
+        "Auto_Position" => u64::from(source.uses_gtids).into(),
+        _ if column.ends_with('#') => Value::Int(0),
+        _ => "".into(),
+    };
+    columns.split_whitespace().map(cell).collect()
+}
+
+/// Returns the rows of `replication_connection_status` or of a `replication_applier_status` table. As with
+/// `SHOW REPLICA STATUS`, only the writer has one.
+pub(crate) fn performance_schema_rows(
+    table: &TableDef,
+    instance: &InstanceState,
+) -> SqlResult<Vec<Vec<Value>>> {
+    let Some(store) = instance.store.get().filter(|store| store.is_writable()) else { return Ok(Vec::new()) };
+    let Some(replica) = ReplicaState::load(&**store, instance)? else { return Ok(Vec::new()) };
+    let is_applier = table.name != "replication_connection_status";
+    let error = replica.error(is_applier);
+    let cells = table.columns.iter().map(|column| match (column.name.as_str(), error) {
+        ("SERVICE_STATE", _) => match replica.status.state {
+            ReplicationState::Stopped => "OFF".into(),
+            ReplicationState::Connecting if !is_applier => "CONNECTING".into(),
+            _ => "ON".into(),
+        },
+        ("SOURCE_UUID", _) => replica.source_uuid.as_str().into(),
+        ("RECEIVED_TRANSACTION_SET", _) => replica.received.gtids.to_string().into(),
+        ("LAST_ERROR_NUMBER", _) => error_code(error),
+        ("LAST_ERROR_MESSAGE", _) => error_text(error),
+        ("LAST_ERROR_TIMESTAMP", Some(error)) => error_time(error).format(6).into(),
+        _ if column.nullable => Value::Null,
+        _ => match column.ty {
+            ColumnType::Int { .. } => Value::Int(0),
+            ColumnType::Timestamp(_) => "0000-00-00 00:00:00.000000".into(),
+            _ => "".into(),
+        },
+    });
+    Ok(vec![cells.collect()])
 }

@@ -1,29 +1,31 @@
 //! Applies the events of one connection to a source, each transaction exactly once.
 //!
 //! Transactions that have already arrived share a commit, which includes the progress. After any failure, the open
-//! transaction is rolled back and a new applier starts from the stored progress.
+//! transaction is rolled back and a new applier starts from the stored progress. In the cluster's own log, each of
+//! them stays a transaction, with the source's server ID and GTID.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 use mysql_common::binlog::consts::{EventFlags, RowsEventFlags};
 use mysql_common::binlog::events::{Event, EventData, GtidEvent, QueryEvent, RowsEventData, TableMapEvent};
-use node_api::replication::LogCoordinates;
-use node_binlog::SourceId;
-use node_binlog_store::TransactionFingerprint;
+use node_api::replication::{ApplierTask, LogCoordinates};
+use node_binlog::{Change, Gtid, GtidSet, Origin, ReplicatedTransaction, SourceIdentity, SourceStatement};
+use node_binlog_store::{Progress, TransactionFingerprint, add_unlogged_gtids, is_logging};
 use node_locks::memory_budget;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
+use node_tables::format_versions::SOURCE_IDENTITY;
 
 use super::Session;
+use crate::binary_log::SourceDdlLogging;
 use crate::connection::BindValues;
 use crate::dml::DmlExecutor;
-use crate::replication::deployment::now_ms;
-use crate::replication::records::Progress;
 use crate::replication::source::{
-    Failure, SourceMessage, SourceStream, damaged_event, decoding, unsupported_event,
+    Failure, SourceMessage, SourceStream, damaged_event, decoding, gtid_of, unsupported_event,
 };
 use crate::replication::source_table::SourceTable;
 use crate::rows::with_txn;
@@ -31,18 +33,31 @@ use crate::rows::with_txn;
 /// A commit follows the first transaction that reaches one of these limits.
 const BATCH_BYTES: usize = 128 << 10;
 const BATCH_TIME: Duration = Duration::from_millis(50);
-/// An applier that has had nothing to do for this long is at the end of the log.
-const IDLE_TIME: Duration = Duration::from_millis(100);
+/// How often an idle applier checks whether it has been stopped.
+const KILL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CACHED_TABLES_MAX: usize = 4096;
+
+/// Why a source transaction is not applied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SkipReason {
+    /// Its GTID has been applied, or it was made here and has come back.
+    Known,
+    /// This volume was cloned with its changes, before it had a position and a GTID.
+    Cloned,
+    /// A user has asked to skip it.
+    Requested,
+}
 
 /// The source transaction that is being applied.
 #[derive(Default)]
 struct SourceTransaction {
-    gtid: Option<(SourceId, u64)>,
+    identity: SourceIdentity,
     /// The connection is known only from the first statement.
     fingerprint: TransactionFingerprint,
     has_begun: bool,
-    is_skipped: bool,
+    skip_reason: Option<SkipReason>,
+    /// The CREATE TABLE that precedes the rows, with its time and connection.
+    definition: Option<(Origin, SourceStatement)>,
 }
 
 struct MappedTable {
@@ -50,10 +65,20 @@ struct MappedTable {
     catalog_version: u64,
     /// `None` for a table whose changes are ignored.
     table: Option<SourceTable>,
+    task: Arc<ApplierTask>,
 }
 
 pub(super) struct Applier<'a> {
     session: &'a mut Session,
+    stream: &'a SourceStream,
+    /// The server ID in this cluster's log when the applier started.
+    log_server_id: u32,
+    /// False until all instances can read a log with the source's server IDs and GTIDs.
+    keeps_identity: bool,
+    /// The GTIDs in the open commit that the log will not get.
+    unlogged: GtidSet,
+    /// Whether the last event was a heartbeat or the end of a transaction, after which the source may have no more.
+    may_be_at_end: bool,
     /// The progress after the last complete transaction, which may not be committed yet.
     progress: Progress,
     is_progress_stored: bool,
@@ -73,10 +98,33 @@ fn statement_format_error() -> SqlError {
     unsupported_event("changes in statement format", "Set binlog_format to ROW on the source")
 }
 
+fn copy_statement(event: &Event, query: &QueryEvent<'_>, precedes_rows: bool) -> (Origin, SourceStatement) {
+    let header = event.header();
+    let origin = Origin { micros: u64::from(header.timestamp()) * 1_000_000, connection: query.thread_id() };
+    (origin, SourceStatement { flags: header.flags_raw() as u8, body: event.data().to_vec(), precedes_rows })
+}
+
+/// Returns enough of a statement to name its object, but no password.
+fn first_words(text: &[u8]) -> String {
+    const BYTES_MAX: usize = 200;
+    let start = String::from_utf8_lossy(&text[..text.len().min(BYTES_MAX)]);
+    start.split_whitespace().take(3).collect::<Vec<_>>().join(" ")
+}
+
 impl<'a> Applier<'a> {
-    pub(super) fn new(session: &'a mut Session, progress: Progress, unbatched: usize) -> Self {
+    pub(super) fn new(
+        session: &'a mut Session,
+        stream: &'a SourceStream,
+        progress: Progress,
+        unbatched: usize,
+    ) -> Self {
         Self {
+            log_server_id: session.context.instance.variables.log_settings(0).server_id,
             session,
+            stream,
+            keeps_identity: false,
+            unlogged: GtidSet::default(),
+            may_be_at_end: false,
             file: progress.applied.file.clone(),
             progress,
             is_progress_stored: true,
@@ -95,10 +143,11 @@ impl<'a> Applier<'a> {
     }
 
     /// Applies events until something fails.
-    pub(super) fn run(&mut self, stream: &SourceStream) -> Result<std::convert::Infallible, Failure> {
+    pub(super) fn run(&mut self) -> Result<std::convert::Infallible, Failure> {
+        let stream = self.stream;
         self.session.reset_replication_settings()?;
+        self.adopt_server_id()?;
         self.progress.source_uuid.clone_from(&stream.uuid);
-        let mut event_seconds = 0;
         loop {
             self.session.interrupt.kill.check()?;
             let mut message = stream.messages.try_recv().map_err(|_| RecvTimeoutError::Timeout);
@@ -107,21 +156,19 @@ impl<'a> Applier<'a> {
                 || self.batch_start.elapsed() >= BATCH_TIME;
             if self.transaction.is_none() && !self.is_progress_stored && (message.is_err() || is_full) {
                 self.commit()?;
-                self.publish_lag((now_ms() / 1000).saturating_sub(event_seconds));
             }
-            message = message.or_else(|_| stream.messages.recv_timeout(IDLE_TIME));
+            if message.is_err() && std::mem::take(&mut self.may_be_at_end) {
+                self.publish_lag(Duration::ZERO);
+            }
+            message = message.or_else(|_| stream.messages.recv_timeout(KILL_POLL_INTERVAL));
             match message {
                 Ok(SourceMessage::Event(event, end)) => {
-                    if self.transaction.is_some() || event_seconds == 0 {
-                        event_seconds = event.header().timestamp().into();
-                    }
                     let applied = self.apply(&event, end);
                     memory_budget::end_statement();
                     applied.map_err(|error| self.locate(error, end))?;
                 }
                 Ok(SourceMessage::Padding) => {}
                 Ok(SourceMessage::Failed(failure)) => return Err(failure),
-                Err(RecvTimeoutError::Timeout) if self.transaction.is_none() => self.publish_lag(0),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(Failure::Connection(SqlError::disconnect()));
@@ -130,8 +177,25 @@ impl<'a> Applier<'a> {
         }
     }
 
-    fn publish_lag(&self, seconds: u64) {
-        self.session.background.applier.lock().seconds_behind = Some(seconds);
+    /// Starts a new file if the log still has another server ID, by which its events could not be recognized.
+    fn adopt_server_id(&self) -> SqlResult<()> {
+        let (instance, kill) = (&self.session.context.instance, &self.session.interrupt.kill);
+        loop {
+            let log = instance.binary_log(kill.flag())?;
+            if log.rotate_if(|file| file.server_id != log.settings.server_id, None)? {
+                return Ok(());
+            }
+            kill.wait(KILL_POLL_INTERVAL);
+            kill.check()?;
+        }
+    }
+
+    fn publish_lag(&self, lag: Duration) {
+        self.session.context.instance.applier.lock().lag = Some((lag, Instant::now()));
+    }
+
+    fn publish_task(&self, task: Option<Arc<ApplierTask>>) {
+        self.session.context.instance.applier.lock().task = task;
     }
 
     fn locate(&self, mut error: SqlError, end: u64) -> SqlError {
@@ -152,9 +216,14 @@ impl<'a> Applier<'a> {
             self.open_transaction()?;
             let wait = self.session.lock_wait();
             with_txn(&self.session.slot, |txn| Ok(self.progress.write(txn, wait)))??;
+            let (unlogged, applied) = (std::mem::take(&mut self.unlogged), &self.progress.gtids);
+            if !unlogged.is_empty() {
+                with_txn(&self.session.slot, |txn| Ok(add_unlogged_gtids(txn, wait, &unlogged, applied)))??;
+            }
             self.session.commit()?;
             self.progress.revision += 1;
         }
+        self.publish_task(None);
         self.unbatched = self.unbatched.saturating_sub(self.batched);
         (self.is_progress_stored, self.batched, self.batch_bytes) = (true, 0, 0);
         Ok(())
@@ -165,11 +234,11 @@ impl<'a> Applier<'a> {
         self.batch_bytes += event.data().len();
         self.session.context.session.lock().statement.start_micros =
             i64::from(header.timestamp()) * 1_000_000;
-        let is_skipped = self.transaction.as_ref().is_some_and(|it| it.is_skipped);
+        let is_skipped = self.transaction.as_ref().is_some_and(|it| it.skip_reason.is_some());
         match decoding(|| event.read_data().map_err(damaged_event))? {
-            Some(EventData::GtidEvent(gtid)) => self.start_source_transaction(&gtid, true),
-            Some(EventData::AnonymousGtidEvent(gtid)) => self.start_source_transaction(&gtid.0, false),
-            Some(EventData::QueryEvent(query)) => self.apply_query(&query, header.timestamp(), end),
+            Some(EventData::GtidEvent(gtid)) => self.start_source_transaction(event, &gtid, gtid_of(&gtid)),
+            Some(EventData::AnonymousGtidEvent(gtid)) => self.start_source_transaction(event, &gtid.0, None),
+            Some(EventData::QueryEvent(query)) => self.apply_query(event, &query, end),
             Some(EventData::XidEvent(_)) => self.end_source_transaction(end),
             Some(EventData::XaPrepareLogEvent(_)) if is_skipped => self.end_source_transaction(end),
             _ if is_skipped => Ok(()),
@@ -184,6 +253,11 @@ impl<'a> Applier<'a> {
                 | EventData::PreviousGtidsEvent(_)
                 | EventData::StopEvent,
             ) => self.pass(end),
+            // The source has left out the transactions before this position whose GTIDs are applied.
+            Some(EventData::HeartbeatEvent) if self.transaction.is_none() => {
+                self.may_be_at_end = true;
+                self.pass(end.max(self.progress.applied.position))
+            }
             Some(EventData::HeartbeatEvent | EventData::RowsQueryEvent(_) | EventData::IgnorableEvent(_)) => {
                 Ok(())
             }
@@ -221,25 +295,59 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    fn start_source_transaction(&mut self, event: &GtidEvent, has_gtid: bool) -> SqlResult<()> {
+    /// Returns whether a transaction was made by this cluster.
+    fn is_own(&self, SourceIdentity { server_id, gtid }: SourceIdentity) -> bool {
+        let variables = &self.session.context.instance.variables;
+        let own = variables.log_settings(0);
+        match gtid {
+            Some((source, _)) if source == own.source => true,
+            Some(_) if variables.requests_gtids() => false,
+            // A clone copies the parameter `server_id`, which then does not tell the two apart.
+            _ => {
+                (server_id == own.server_id || server_id == self.log_server_id)
+                    && u64::from(server_id) != self.stream.server_id
+                    && variables.is_binary_log_open()
+            }
+        }
+    }
+
+    fn start_source_transaction(
+        &mut self,
+        event: &Event,
+        start: &GtidEvent,
+        gtid: Option<Gtid>,
+    ) -> SqlResult<()> {
         if self.transaction.is_some() {
             return Err(damaged_event("a transaction has no end"));
         }
-        if event.is_tagged() && !self.progress.skips_next {
+        if start.is_tagged() && !self.progress.skips_next {
             return Err(unsupported_event("tagged GTIDs", "Do not set a tag in gtid_next on the source"));
         }
-        let gtid = (has_gtid && !event.is_tagged())
-            .then(|| (SourceId(u128::from_be_bytes(event.sid())), event.gno()));
-        let is_applied = gtid.is_some_and(|(source, number)| self.progress.gtids.contains(source, number));
+        let micros = match start.immediate_commit_timestamp() {
+            0 => u64::from(event.header().timestamp()) * 1_000_000,
+            micros => micros,
+        };
+        self.may_be_at_end = false;
+        if self.batched == 0 {
+            self.publish_lag(self.stream.age(micros));
+        }
+        self.keeps_identity = self.keeps_identity
+            || self.session.context.instance.host.all_instances_support_format(SOURCE_IDENTITY)?;
+        let identity = SourceIdentity { server_id: event.header().server_id(), gtid };
+        let is_own = self.is_own(identity);
+        let is_known =
+            is_own || gtid.is_some_and(|(source, number)| self.progress.gtids.contains(source, number));
+        let own_source = self.session.context.instance.variables.log_settings(0).source;
         self.transaction = Some(SourceTransaction {
-            gtid,
-            fingerprint: TransactionFingerprint {
-                micros: event.immediate_commit_timestamp(),
-                connection: 0,
-                size: event.tx_length(),
+            // The progress has only the GTIDs of other servers.
+            identity: SourceIdentity { gtid: gtid.filter(|(source, _)| *source != own_source), ..identity },
+            fingerprint: TransactionFingerprint { micros, connection: 0, size: start.tx_length() },
+            skip_reason: if is_known {
+                Some(SkipReason::Known)
+            } else {
+                self.progress.skips_next.then_some(SkipReason::Requested)
             },
-            has_begun: false,
-            is_skipped: self.progress.skips_next || is_applied,
+            ..SourceTransaction::default()
         });
         Ok(())
     }
@@ -252,7 +360,7 @@ impl<'a> Applier<'a> {
 
     /// Advances the progress past a transaction.
     fn finish_progress(progress: &mut Progress, transaction: &SourceTransaction, applied: LogCoordinates) {
-        if let Some((source, number)) = transaction.gtid {
+        if let Some((source, number)) = transaction.identity.gtid {
             progress.gtids.insert(source, number);
         }
         if let Some(index) = progress.cloned.iter().position(|it| *it == transaction.fingerprint) {
@@ -261,27 +369,61 @@ impl<'a> Applier<'a> {
         (progress.applied, progress.has_created_table, progress.skips_next) = (applied, false, false);
     }
 
+    /// Gives the source's identity to the rows that a transaction has logged.
+    fn log_identity(&mut self, transaction: &mut SourceTransaction) -> SqlResult<()> {
+        let identity = transaction.identity;
+        match (transaction.skip_reason, identity.gtid) {
+            (Some(SkipReason::Cloned), Some((source, number))) => self.unlogged.insert(source, number),
+            (Some(SkipReason::Known | SkipReason::Cloned), _) => {}
+            _ if !self.keeps_identity => {}
+            _ => {
+                self.open_transaction()?;
+                let (variables, slot) = (&self.session.context.instance.variables, &self.session.slot);
+                let is_logged_if_empty =
+                    identity.gtid.is_some() && variables.requests_gtids() && variables.is_binary_log_open();
+                let (origin, statement) = match transaction.definition.take() {
+                    Some((origin, statement)) if with_txn(slot, |txn| Ok(is_logging(txn)))?? => {
+                        (origin, Some(statement))
+                    }
+                    _ => (Origin { micros: transaction.fingerprint.micros, connection: 0 }, None),
+                };
+                let logged = ReplicatedTransaction { identity, statement, is_logged_if_empty };
+                with_txn(slot, |txn| txn.log(origin, &Change::Replicated(&logged)))?;
+            }
+        }
+        Ok(())
+    }
+
     fn end_source_transaction(&mut self, end: u64) -> SqlResult<()> {
-        let transaction = std::mem::take(self.current()?);
+        let mut transaction = std::mem::take(self.current()?);
+        self.log_identity(&mut transaction)?;
         Self::finish_progress(
             &mut self.progress,
             &transaction,
             LogCoordinates { file: self.file.clone(), position: end },
         );
-        (self.transaction, self.is_progress_stored) = (None, false);
+        (self.transaction, self.is_progress_stored, self.may_be_at_end) = (None, false, true);
         self.batched += 1;
         Ok(())
     }
 
-    fn apply_query(&mut self, query: &QueryEvent<'_>, seconds: u32, end: u64) -> SqlResult<()> {
+    fn apply_query(&mut self, event: &Event, query: &QueryEvent<'_>, end: u64) -> SqlResult<()> {
         let (text, mut transaction) = (query.query_raw(), std::mem::take(self.current()?));
         let had_begun = transaction.has_begun;
         if !had_begun {
             transaction.fingerprint.connection = query.thread_id();
-            transaction.is_skipped |= self.progress.cloned.contains(&transaction.fingerprint);
+            if self.progress.cloned.contains(&transaction.fingerprint) {
+                transaction.skip_reason = Some(SkipReason::Cloned);
+            }
             transaction.has_begun = text == b"BEGIN" || text.starts_with(b"XA START");
         }
-        let (has_begun, is_skipped) = (transaction.has_begun, transaction.is_skipped);
+        let (has_begun, is_skipped) = (transaction.has_begun, transaction.skip_reason.is_some());
+        let definition =
+            text.strip_suffix(b" START TRANSACTION").filter(|text| text.starts_with(b"CREATE TABLE"));
+        // The log needs the table even if its rows are skipped.
+        if definition.is_some() && (!is_skipped || self.progress.has_created_table) {
+            transaction.definition = Some(copy_statement(event, query, true));
+        }
         self.transaction = Some(transaction);
         match text {
             b"BEGIN" => Ok(()),
@@ -295,17 +437,14 @@ impl<'a> Applier<'a> {
                 "a statement that failed on the source",
                 "Repeat its effect here, and skip it",
             )),
-            _ if !has_begun => self.apply_statement(query, text, seconds, Some(end)),
+            _ if !has_begun => self.apply_statement(event, query, text, Some(end)),
             _ if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") => {
                 self.open_transaction()?;
                 self.session.run_replicated_savepoint(&query.query())
             }
-            _ => match text
-                .strip_suffix(b" START TRANSACTION")
-                .filter(|text| text.starts_with(b"CREATE TABLE"))
-            {
+            _ => match definition {
                 Some(_) if self.progress.has_created_table => Ok(()),
-                Some(definition) => self.apply_statement(query, definition, seconds, None),
+                Some(definition) => self.apply_statement(event, query, definition, None),
                 None => Err(statement_format_error()),
             },
         }
@@ -314,29 +453,50 @@ impl<'a> Applier<'a> {
     /// Runs DDL, whose deciding transaction stores the progress. `end` is `None` if rows follow for the new table.
     fn apply_statement(
         &mut self,
+        event: &Event,
         query: &QueryEvent<'_>,
         text: &[u8],
-        seconds: u32,
         end: Option<u64>,
     ) -> SqlResult<()> {
         self.commit()?;
+        let (identity, micros) = self.current().map(|it| (it.identity, it.fingerprint.micros))?;
+        self.publish_lag(self.stream.age(micros));
+        self.publish_task(Some(Arc::new(ApplierTask::Statement(first_words(text)))));
+        let logging = match end {
+            _ if !self.keeps_identity => SourceDdlLogging::AsOwn,
+            None => SourceDdlLogging::WithRows,
+            Some(_) => {
+                let (origin, statement) = copy_statement(event, query, false);
+                let copy =
+                    ReplicatedTransaction { identity, statement: Some(statement), is_logged_if_empty: false };
+                SourceDdlLogging::Copied(origin, copy)
+            }
+        };
         let mut after = Progress { has_created_table: true, ..self.progress.clone() };
         if let Some(position) = end {
             let applied = LogCoordinates { file: self.file.clone(), position };
             Self::finish_progress(&mut after, self.current()?, applied);
         }
-        self.session.run_replicated_statement(query, text, seconds, &after).map_err(|mut error| {
-            error.message =
-                format!("Error '{}' on query. Default database: '{}'", error.message, query.schema());
-            error
-        })?;
+        let seconds = event.header().timestamp();
+        self.session.run_replicated_statement(query, text, seconds, &after, logging).map_err(
+            |mut error| {
+                error.message =
+                    format!("Error '{}' on query. Default database: '{}'", error.message, query.schema());
+                error
+            },
+        )?;
         // A statement that changes nothing, such as FLUSH PRIVILEGES, has not stored the progress.
         let stored = Progress::read(&mut *self.session.store.begin(Default::default()))?;
         self.is_progress_stored = stored.revision == after.revision + 1
             && (&stored.applied, stored.has_created_table) == (&after.applied, after.has_created_table);
         after.revision += u64::from(self.is_progress_stored);
         self.progress = after;
-        self.transaction = self.transaction.take().filter(|_| end.is_none());
+        if let Some(mut transaction) = self.transaction.take_if(|_| end.is_some()) {
+            if !self.is_progress_stored {
+                self.log_identity(&mut transaction)?;
+            }
+            self.may_be_at_end = true;
+        }
         self.commit()
     }
 
@@ -362,7 +522,9 @@ impl<'a> Applier<'a> {
             let conversions = self.session.context.instance.variables.get("replica_type_conversions")?;
             Some(decoding(|| SourceTable::new(map, table, &conversions.text()))?)
         };
-        self.tables.insert(map.table_id(), MappedTable { event: event.to_vec(), catalog_version, table });
+        let task = Arc::new(ApplierTask::Rows(format!("{database}.{name}")));
+        self.tables
+            .insert(map.table_id(), MappedTable { event: event.to_vec(), catalog_version, table, task });
         Ok(())
     }
 
@@ -378,6 +540,7 @@ impl<'a> Applier<'a> {
         let mapped =
             self.tables.get(&rows.table_id()).ok_or_else(|| damaged_event("rows have no table map"))?;
         let Some(source) = &mapped.table else { return Ok(()) };
+        self.publish_task(Some(mapped.task.clone()));
         let checks_keys = !rows.flags().contains(RowsEventFlags::NO_FOREIGN_KEY_CHECKS);
         self.session.set_replication_variable("foreign_key_checks", checks_keys.into())?;
         let view = self.session.schema_view();

@@ -9,7 +9,6 @@ use super::failed_ddl_cleanup::FailedDdlCleanup;
 use super::garbage_collector::GarbageCollector;
 use super::statistics::StatisticsUpdater;
 use super::{Session, SessionManager};
-use crate::replication::status::ApplierActivity;
 
 /// The state of an instance's background threads, which all of its sessions share.
 #[derive(Default)]
@@ -21,7 +20,6 @@ pub(super) struct BackgroundTasks {
     pub(super) applied_log_request: Mutex<Option<(u64, bool)>>,
     /// A message for each table that needs a user's repair.
     pub(super) table_warnings: Mutex<Vec<String>>,
-    pub(super) applier: Mutex<ApplierActivity>,
     pub(super) replication_status: Mutex<Option<ReplicationStatus>>,
     pub(super) is_stopping: AtomicBool,
 }

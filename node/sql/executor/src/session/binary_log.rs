@@ -182,7 +182,9 @@ impl Session {
         };
         match show {
             ShowBinaryLog::Status => {
-                let (file, gtids) = (status.current, status.executed.to_string());
+                // A reader that finds GTIDs here expects them in the log.
+                let file = status.current;
+                let gtids = if file.has_gtids { status.gtids.executed.to_string() } else { String::new() };
                 row(&[file_name(file.number).into(), file.size().into(), "".into(), "".into(), gtids.into()])
             }
             ShowBinaryLog::Files => log

@@ -2,6 +2,7 @@
 
 use mysql_common::binlog::events::QueryEvent;
 use node_binlog::StatementSettings;
+use node_binlog_store::Progress;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::variables::AssignedValue;
@@ -17,9 +18,8 @@ use node_sql_types::types::Value;
 
 use super::Session;
 use super::call::DiscardSink;
-use crate::binary_log::SourceDdl;
+use crate::binary_log::{SourceDdl, SourceDdlLogging};
 use crate::replication::deployment::Deployment;
-use crate::replication::records::Progress;
 use crate::replication::source::{damaged_event, unsupported_event};
 
 const ROW_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', timestamp = DEFAULT, lc_time_names = 'en_US', \
@@ -64,11 +64,13 @@ impl Session {
         text: &[u8],
         seconds: u32,
         progress: &Progress,
+        logging: SourceDdlLogging,
     ) -> SqlResult<()> {
         let settings = StatementSettings::decode(event.status_vars_raw());
         let settings = settings.ok_or_else(|| damaged_event("the settings of a statement are cut short"))?;
         let source = SourceDdl {
             progress: progress.clone(),
+            logging,
             has_auto_increment_step: settings.has_auto_increment_step,
         };
         let has_other_default =

@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 
 use node_api::blue_green::{MONITOR_GRACE_PERIOD, Phase, Side};
 use node_api::replication::{ReplicationCommand, ReplicationError, ReplicationStatus};
+use node_binlog_store::Progress;
 use node_sql_catalog::context::KillSignal;
+use node_sql_catalog::replication::{ApplierActivity, SourceRecord};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::row_store::{ReadMode, TxnOptions};
 
 use super::applier::Applier;
 use super::{Session, SessionInterrupt, SessionManager};
 use crate::replication::deployment::{Deployment, now_ms};
-use crate::replication::records::{Progress, SourceRecord};
 use crate::replication::source::{Failure, SourceStream};
-use crate::replication::status::ApplierActivity;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 const INTERVAL_WHILE_UNUSED: Duration = Duration::from_millis(250);
@@ -99,7 +99,7 @@ impl AgentLoop {
         let started = source.filter(|source| source.is_started(instance) && !is_decided);
         self.applier.take_if(|applier| Some(&applier.source) != started || applier.thread.is_finished());
         if let (None, Some(source)) = (&self.applier, started) {
-            *self.sessions.background.applier.lock() = ApplierActivity::default();
+            *instance.applier.lock() = ApplierActivity::default();
             let mut session = self.sessions.open_internal()?;
             let (interrupt, builder) =
                 (session.interrupt(), thread::Builder::new().stack_size(APPLIER_STACK_BYTES));
@@ -110,11 +110,8 @@ impl AgentLoop {
                 thread: thread.map_err(SqlError::internal)?,
             });
         }
-        let background = &self.sessions.background;
-        let status =
-            source.map(|source| background.applier.lock().status(source, &Progress::default(), instance));
-        *background.replication_status.lock() =
-            status.map(|it| ReplicationStatus { seconds_behind: None, ..it });
+        let status = source.map(|source| instance.applier.lock().summary(source, instance));
+        *self.sessions.background.replication_status.lock() = status;
         let own = self.deployment.as_ref().filter(|it| is_writer && !it.is_inherited);
         match own.and_then(|it| it.record.timed_out(now_ms())) {
             Some(record) => self
@@ -200,7 +197,7 @@ impl Session {
             if self.interrupt.kill.is_set() {
                 return;
             }
-            let mut activity = self.background.applier.lock();
+            let mut activity = self.context.instance.applier.lock();
             // A local conflict is no reason to report that the source is unreachable.
             if let Some(Failure::Connection(error)) = &failure {
                 if activity.error.as_ref().is_none_or(|known| known.code != error.code) {
@@ -210,7 +207,7 @@ impl Session {
                     if activity.is_connected { RETRY_DELAY_MIN } else { (delay * 2).min(RETRY_DELAY_MAX) };
                 (activity.is_connected, activity.error) = (false, Some(to_report(error, false)));
             }
-            activity.seconds_behind = None;
+            (activity.lag, activity.task) = (None, None);
             drop(activity);
             if self.interrupt.kill.wait(delay) {
                 return;
@@ -234,14 +231,16 @@ impl Session {
         let Err(failure) = SourceStream::open(&source, &progress, &instance).and_then(|stream| {
             self.interrupt.kill.check()?;
             let (source_uuid, source_server_id) = (stream.uuid.clone(), stream.server_id);
-            *self.background.applier.lock() = ApplierActivity {
+            *instance.applier.lock() = ApplierActivity {
                 is_connected: true,
                 source_uuid,
                 source_server_id,
+                received: stream.received.clone(),
+                lock_owner: self.engine.metadata_lock_owner(),
                 ..ApplierActivity::default()
             };
-            let mut applier = Applier::new(self, progress, std::mem::take(unbatched));
-            let result = applier.run(&stream);
+            let mut applier = Applier::new(self, &stream, progress, std::mem::take(unbatched));
+            let result = applier.run();
             (revision, batched) = (applier.revision(), applier.batched);
             result
         });

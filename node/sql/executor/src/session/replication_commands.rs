@@ -6,10 +6,12 @@ use node_api::replication::{
     StartPosition,
 };
 use node_binlog::{FIRST_POSITION, GtidSet, file_name};
+use node_binlog_store::{Progress, add_unlogged_gtids};
 use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::log_position::{LogPosition, PositionRequest};
 use node_sql_catalog::plan::Query;
+use node_sql_catalog::replication::{ReplicaState, SourceRecord, volume_id};
 use node_sql_parser::ast::ReplicationRequest;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
@@ -21,7 +23,7 @@ use super::{ResultSink, Session};
 use crate::connection::BindValues;
 use crate::events::skip_runs_until;
 use crate::replication::deployment::{Deployment, now_ms};
-use crate::replication::records::{Progress, SourceRecord, volume_id};
+use crate::replication::status::status_row;
 
 /// How long a switchover waits for running statements. New writes wait meanwhile.
 const DRAIN_SECONDS: i64 = 5;
@@ -35,10 +37,35 @@ fn parse_gtids(text: &str) -> SqlResult<GtidSet> {
         .ok_or_else(|| SqlError::new(1772, format!("Malformed GTID set specification '{text}'.")))
 }
 
+/// Returns the GTIDs that `SET GLOBAL gtid_purged` adds, by MySQL's rules. A dump whose GTIDs overlap the executed ones
+/// would take rows back to a state from which the transactions in between are never applied again.
+fn added_purged_gtids(value: &str, applied: &GtidSet, instance: &InstanceState) -> SqlResult<GtidSet> {
+    let refuse =
+        |reason| Err(SqlError::new(3546, format!("@@GLOBAL.GTID_PURGED cannot be changed: {reason}")));
+    let log = instance.binary_log(Default::default())?;
+    let mut added = parse_gtids(value.trim_start().trim_start_matches('+'))?;
+    if !value.trim_start().starts_with('+') {
+        let purged = log.status()?.map_or_else(|| applied.clone(), |status| status.gtids.purged);
+        // The cluster's own GTIDs may be left out, because even a new log can start with a purged one.
+        if !purged.intersection(applied).is_subset(&added) {
+            return refuse("the new value must be a superset of the old value");
+        }
+        added = added.subtract(&purged);
+    }
+    if added.contains_any_from(log.settings.source, 1) || !added.intersection(applied).is_empty() {
+        return refuse(
+            "the added gtid set must not overlap with @@GLOBAL.GTID_EXECUTED. \
+             Dump with --set-gtid-purged=OFF, or clear the set with CALL mysql.rds_gtid_purged('')",
+        );
+    }
+    Ok(added)
+}
+
 /// The stored state, locked by a command's transaction.
 struct LockedState<'a> {
     txn: &'a mut dyn StoreTxn,
     instance: &'a InstanceState,
+    wait: LockWait,
     progress: Progress,
     source: Option<SourceRecord>,
     deployment: Option<Deployment>,
@@ -80,7 +107,7 @@ impl LockedState<'_> {
                     ));
                 }
             },
-            C::SetSource(_) | C::Reset | C::SetAppliedGtids(_) if follows_blue => {
+            C::SetSource(_) | C::Reset | C::SetAppliedGtids(_) | C::SetPurgedGtids(_) if follows_blue => {
                 return Err(refusal("A green cluster follows its blue cluster; delete the deployment first"));
             }
             C::SetSource(_) | C::Reset | C::SetAppliedGtids(_) if self.is_started() => {
@@ -92,7 +119,11 @@ impl LockedState<'_> {
             C::SetSource(source) => self.position_at(source)?,
             C::Reset => self.set_source(None),
             C::SetAppliedGtids(set) => (self.progress.gtids, self.has_changed) = (parse_gtids(set)?, true),
-            C::Start | C::SkipError if is_retired => return Err(SqlError::fenced()),
+            C::Start | C::SkipError | C::SetPurgedGtids(_) if is_retired => return Err(SqlError::fenced()),
+            C::SetPurgedGtids(value) => {
+                let added = added_purged_gtids(value, &self.progress.gtids, self.instance)?;
+                (self.progress.gtids, self.has_changed) = (self.progress.gtids.union(&added), true);
+            }
             C::Start | C::SkipError => {
                 let source = self.source.clone().ok_or_else(SqlError::bad_replica)?;
                 if *command == C::SkipError {
@@ -139,15 +170,18 @@ impl LockedState<'_> {
                 return Err(SqlError::new(1210, format!("The source's binary log cannot be read from {at}")));
             }
             StartPosition::Coordinates(at) => progress.applied = at.clone(),
-            StartPosition::AfterGtids(set) => {
-                progress.gtids = parse_gtids(&format!("{},{set}", progress.gtids))?
-            }
+            StartPosition::AfterGtids(set) => progress.gtids = progress.gtids.union(&parse_gtids(set)?),
             StartPosition::CloneOrigin => {
-                let origin = self.instance.binary_log(Default::default())?.origin(self.txn)?;
-                let origin = origin
+                let log = self.instance.binary_log(Default::default())?;
+                let origin = log
+                    .origin(self.txn)?
                     .ok_or_else(|| refusal("This cluster is not a clone of a cluster with a binary log"))?;
                 progress.applied = LogCoordinates { file: file_name(origin.file), position: origin.position };
                 (progress.source_uuid, progress.cloned) = (origin.source.to_string(), origin.included);
+                if let Some(gtids) = &origin.gtids {
+                    progress.gtids = progress.gtids.union(gtids);
+                    log.continue_history_of_origin(self.txn, self.wait)?;
+                }
             }
         }
         let uses_gtids = matches!(start, StartPosition::AfterGtids(_));
@@ -252,7 +286,6 @@ impl Session {
             let text = "Replication thread(s) for channel '' are already stopped.";
             self.context.session.lock().warn(WarningLevel::Note, 3084, text);
         }
-        let mut internal = self.session_manager().open_internal()?;
         match command {
             ReplicationCommand::Start if source.is_none() => return Err(SqlError::bad_replica()),
             ReplicationCommand::Stop
@@ -260,17 +293,33 @@ impl Session {
             | ReplicationCommand::ApplyManifest(None)
                 if source.is_none() => {}
             ReplicationCommand::Observe => {
-                let observed =
-                    serde_json::to_string(&internal.observe_replication()?).map_err(SqlError::internal)?;
+                let observed = self.session_manager().open_internal()?.observe_replication()?;
+                let observed = serde_json::to_string(&observed).map_err(SqlError::internal)?;
                 sink.columns(&[ColumnMeta::expression("Replication", ColumnType::long_text())])?;
                 sink.row(&[observed.into()])?;
             }
-            // The internal session would wait for this one's lock.
-            _ if self.explicit_locks.has_global_read_lock() => return Err(SqlError::conflicting_read_lock()),
-            command => internal.run_replication_command(&command)?,
+            command => self.run_command_of_client(&command)?,
         }
         self.context.session.lock().row_count = 0;
         sink.done(&self.completion())
+    }
+
+    fn run_command_of_client(&self, command: &ReplicationCommand) -> SqlResult<()> {
+        // The internal session would wait for this one's lock.
+        if self.explicit_locks.has_global_read_lock() {
+            return Err(SqlError::conflicting_read_lock());
+        }
+        self.session_manager().open_internal()?.run_replication_command(command)
+    }
+
+    /// Executes `SET GLOBAL gtid_purged`.
+    pub(super) fn set_purged_gtids(&self, value: Option<&Value>) -> SqlResult<()> {
+        match value.and_then(Value::display) {
+            None => Err(SqlError::new(1230, "Variable 'gtid_purged' doesn't have a default value")),
+            // Every dump of a server without transactions has this statement.
+            Some(text) if text.trim() == "+" => Ok(()),
+            Some(text) => self.run_command_of_client(&ReplicationCommand::SetPurgedGtids(text)),
+        }
     }
 
     fn require_single_writer(&self) -> SqlResult<()> {
@@ -294,7 +343,10 @@ impl Session {
 
     /// Call this on an internal session.
     pub(super) fn run_replication_command(&mut self, command: &ReplicationCommand) -> SqlResult<()> {
-        self.require_single_writer()?;
+        // A multi-master cluster can load a dump.
+        if !(matches!(command, ReplicationCommand::SetPurgedGtids(_)) && self.store.is_writable()) {
+            self.require_single_writer()?;
+        }
         let instance = self.context.instance.clone();
         if !instance.host.all_instances_support_format(REPLICATION)? {
             return Err(SqlError::unsupported("replication before all instances have been upgraded"));
@@ -341,11 +393,8 @@ impl Session {
         self.require_single_writer()?;
         let (instance, killed) = (self.context.instance.clone(), self.interrupt.kill.flag());
         self.store.wait_for_acknowledged_commits(&killed)?;
-        let mut txn = self.store.begin(TxnOptions::default());
-        let deployment = Deployment::read(&mut *txn, ReadMode::Snapshot, &instance)?;
-        let (source, progress) =
-            (SourceRecord::read(&mut *txn, ReadMode::Snapshot)?, Progress::read(&mut *txn)?);
-        drop(txn);
+        let deployment = Deployment::load(&*self.store, &instance)?;
+        let replica = ReplicaState::load(&*self.store, &instance)?;
         // If the fence's commit had an unknown outcome, a write may have passed its check and still be running.
         if deployment
             .as_ref()
@@ -364,8 +413,7 @@ impl Session {
             now_ms: now_ms(),
             volume: volume_id(&instance),
             deployment: deployment.map(|it| it.record),
-            replication: source
-                .map(|source| self.background.applier.lock().status(&source, &progress, &instance)),
+            replication: replica.map(|replica| replica.status),
             log_end,
         })
     }
@@ -375,10 +423,12 @@ impl Session {
         if !self.store.is_writable() {
             return Ok(None);
         }
-        let mut txn = self.store.begin(TxnOptions::default());
-        let Some(source) = SourceRecord::read(&mut *txn, ReadMode::Snapshot)? else { return Ok(None) };
-        let progress = Progress::read(&mut *txn)?;
-        Ok(Some(self.background.applier.lock().row(columns, &source, &progress, &self.context.instance)))
+        let instance = &self.context.instance;
+        let Some(replica) = ReplicaState::load(&*self.store, instance)? else { return Ok(None) };
+        // The status must be readable without a quorum, so the log is not flushed.
+        let log = instance.binary_log(self.interrupt.kill.flag())?.status()?;
+        let executed = log.as_ref().map_or(&replica.progress.gtids, |log| &log.gtids.executed);
+        Ok(Some(status_row(columns, &replica, executed)))
     }
 }
 
@@ -392,10 +442,19 @@ fn change_state(
     let progress = Progress::lock(txn, wait)?;
     let (source, deployment) =
         (SourceRecord::read(txn, ReadMode::Latest)?, Deployment::read(txn, ReadMode::Latest, instance)?);
-    let mut state = LockedState { txn, instance, progress, source, deployment, has_changed: false };
+    let applied = progress.gtids.clone();
+    let mut state = LockedState { txn, instance, wait, progress, source, deployment, has_changed: false };
     state.apply(command)?;
     if state.has_changed {
         state.progress.write(state.txn, wait)?;
+        if state.progress.gtids != applied {
+            add_unlogged_gtids(
+                state.txn,
+                wait,
+                &state.progress.gtids.subtract(&applied),
+                &state.progress.gtids,
+            )?;
+        }
         let source = state.source.map(|source| SourceRecord { revision: state.progress.revision, ..source });
         SourceRecord::write(source.as_ref(), state.txn)?;
     }

@@ -11,6 +11,11 @@ use node_sql_types::types::Value;
 use super::{ResultSink, Session};
 use crate::connection::BindValues;
 
+/// The cluster stores this variable, unlike all others.
+fn is_gtid_purged(scope: VariableScope, name: &str) -> bool {
+    scope == VariableScope::Global && name.eq_ignore_ascii_case("gtid_purged")
+}
+
 impl Session {
     /// Applies the collation that the client requested at login, or the server's collation if
     /// `character_set_client_handshake` is OFF.
@@ -66,11 +71,17 @@ impl Session {
         }
         let to = assigned.cloned().map_or(AssignedValue::Default, AssignedValue::Value);
         self.engine.check_assignment(*scope, name, &to, self.in_transaction())?;
+        if is_gtid_purged(*scope, name) {
+            return Ok(());
+        }
         self.context.session.lock().variables.check(*scope, name, to)
     }
 
     fn set_item(&mut self, item: &SetItem, assigned: Option<Value>) -> SqlResult<()> {
         match item {
+            SetItem::Variable { scope, name, .. } if is_gtid_purged(*scope, name) => {
+                self.set_purged_gtids(assigned.as_ref())?;
+            }
             SetItem::Variable { scope, name, is_one_shot, .. } => {
                 let to = assigned.map_or(AssignedValue::Default, AssignedValue::Value);
                 if *is_one_shot {

@@ -57,8 +57,7 @@ const MISC_FUNCTIONS: &[CustomFunction] = &[
 
 /// MySQL functions that are not implemented. Unimplemented spatial functions are not listed, because they are
 /// recognized by the prefixes `st_` and `mbr`.
-const UNSUPPORTED_FUNCTIONS: &str =
-    "distance json_storage_free master_pos_wait source_pos_wait validate_password_strength";
+const UNSUPPORTED_FUNCTIONS: &str = "distance json_storage_free validate_password_strength";
 
 /// Aurora's functions that call other AWS services. They also fail with error 1235.
 const AWS_SERVICE_FUNCTIONS: &[&str] = &[

@@ -1,5 +1,6 @@
 //! Maps the owners of metadata locks to connections, so that the locks can be listed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{MetadataLockKey, MetadataLockManager, MetadataLockMode, MetadataLockSet};
@@ -18,6 +19,11 @@ impl Drop for LockOwnerRegistration {
 }
 
 impl MetadataLockSet {
+    /// Identifies the session for [`MetadataLockManager::blocking_connections`].
+    pub fn owner(&self) -> u64 {
+        self.owner
+    }
+
     /// Attributes the locks of all sets with this set's owner to a connection.
     pub fn register_connection(&self, connection: u64) -> LockOwnerRegistration {
         self.instance.table_locks.state.lock().owner_connections.insert(self.owner, connection);
@@ -26,6 +32,18 @@ impl MetadataLockSet {
 }
 
 impl MetadataLockManager {
+    /// Returns the client connections for whose locks an owner is waiting.
+    pub fn blocking_connections(&self, owner: u64) -> BTreeSet<u64> {
+        let state = self.state.lock();
+        let holders =
+            state.waiting.get(&owner).into_iter().flat_map(|it| state.blockers(owner, it.requested[0]));
+        let users = state.definition_waiters.get(&owner).into_iter().flat_map(|table| state.held(*table));
+        (holders.chain(users.map(|(user, _)| *user)).filter(|other| *other != owner))
+            .filter_map(|other| state.owner_connections.get(&other).copied())
+            .filter(|connection| *connection != 0)
+            .collect()
+    }
+
     /// Returns the key, the mode and the connection of each lock of a session, and whether the lock is granted.
     pub fn list(&self) -> Vec<(MetadataLockKey, MetadataLockMode, u64, bool)> {
         let state = self.state.lock();
