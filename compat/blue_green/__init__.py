@@ -18,8 +18,8 @@ from pathlib import Path
 
 import pymysql
 from applications import MAVEN, once, python
-from binary_log.readers import require_equal, wait_until
-from servers import KEPT, NODE, ROOT, example_manifest
+from binary_log.readers import query, require_equal, wait_until
+from servers import KEPT, NODE, ROOT, Borealis, example_manifest
 from servers import run as run_command
 
 HERE, PLACE = Path(__file__).parent, KEPT / "blue-green"
@@ -101,9 +101,40 @@ def judge_driver(driver: Program, rows: list[tuple[str, ...]], green: str) -> st
     return f"{driver.name}: pause of {pause:.1f} s, failed statements: {len(driver.results('failed'))}"
 
 
+def follow_by_gtids() -> None:
+    """With GTIDs, Debezium continues on green by itself, and gets the changes that it has missed on blue."""
+    with tempfile.TemporaryDirectory() as name, ExitStack() as cleanup:
+        parameters = {"binlog_format": "ROW", "gtid_mode": "ON"}
+        cleanup.callback((cluster := Borealis(Path(name, "data"), parameters=parameters, is_small=True)).stop)
+        login, os.environ["MYSQL_PWD"] = cluster.login, cluster.login.password
+        address = ("database.hostname=127.0.0.1", f"database.port={login.port}")
+        query(login, "CREATE TABLE app.writes (driver VARCHAR(9), id INT PRIMARY KEY)")
+
+        def write(number: int) -> None:
+            query(login, f"INSERT INTO app.writes VALUES ('any', {number})")
+
+        write(1)
+        cleanup.callback((before := start_debezium(Path(name), *address)).stop)
+        before.wait_for(before.changes, "the snapshot")
+        write(2)
+        cluster.playground("blue-green", "create")
+        write(3)
+        before.wait_for(lambda: len(before.changes()) == 3, "the stream")
+        before.process.terminate()
+        before.process.wait()
+        write(4)
+        cluster.playground("blue-green", "switchover")
+        write(5)
+        cleanup.callback((after := start_debezium(Path(name), *address)).stop)
+        after.wait_for(lambda: ("any", 5) in after.changes(), "the changes on green")
+        # Debezium may repeat the last transaction before a restart.
+        require_equal(after.changes() - {("any", 3)}, {("any", 4), ("any", 5)}, "the changes after the switchover")
+
+
 def run() -> str:
     """Returns a summary."""
     require_equal([name for _, name in socket.if_nameindex() if name.startswith(("e", "w"))], [], "the interfaces")
+    follow_by_gtids()
     with tempfile.TemporaryDirectory() as name, ExitStack() as cleanup:
         directory, data = Path(name), Path(name, "data")
 

@@ -11,12 +11,13 @@ use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, members, name_of, poll,
     port_of, query_value, retry_on_cpu_steal, rounds, run, signal, sleep,
 };
+use crate::replication::{follow, login_of};
 
 const LOG_ON: &str = "  parameters: {binlog_format: ROW}\n";
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -409,6 +410,36 @@ fn blue_stays_writable_after_a_timeout_and_with_broken_replication() {
     cluster.playground(&["blue-green", "delete", "--delete-green"]);
     assert!(!fs::exists(report["green"]["dataDir"].as_str().unwrap()).unwrap());
     run(&mut blue, "INSERT INTO t VALUES (3)");
+}
+
+#[test]
+fn blocked_green_is_named_and_a_gtid_reader_continues_after_the_switchover() {
+    let cluster =
+        PlaygroundFixture::up(&TestManifest { extra_spec: crate::binary_log::LOG_ON, ..manifest(1) }, &[]);
+    let replica = cluster.start_sibling(&TestManifest::small().yaml(), &[]);
+    let (mut blue, mut reader) = (cluster.connect("cluster"), replica.connect("cluster"));
+    follow(&mut reader, &login_of(&cluster), &json!({ "after_gtids": "" }));
+    run(&mut blue, "CREATE TABLE t (n INT); INSERT INTO t VALUES (1)");
+    cluster.playground(&["blue-green", "create"]);
+    wait_for_value(&mut reader, "SELECT SUM(n) FROM t", 1);
+    // The reader gets the later transactions of blue from green's log.
+    run(&mut reader, "STOP REPLICA");
+
+    let mut tester = connect_to(&cluster, "green");
+    run(&mut tester, "BEGIN; SELECT * FROM t");
+    run(&mut blue, "ALTER TABLE t ADD note TEXT; INSERT INTO t (n) VALUES (10)");
+    let errors = refusal(&cluster, &["blue-green", "switchover", "--timeout", "4"]);
+    let cause =
+        format!("applying ALTER TABLE t, and waiting for a lock of connection {}", tester.connection_id());
+    assert!(errors.contains(&format!("timed out: green is {cause}")), "{errors}");
+    // A fence would have closed this connection.
+    run(&mut blue, "INSERT INTO t (n) VALUES (100)");
+    run(&mut tester, "ROLLBACK");
+
+    cluster.playground(&["blue-green", "switchover"]);
+    run(&mut connect_to(&cluster, "green"), "INSERT INTO t (n) VALUES (1000)");
+    run(&mut reader, "START REPLICA");
+    wait_for_value(&mut reader, "SELECT SUM(n) FROM t", 1111);
 }
 
 #[test]

@@ -9,11 +9,14 @@
 //!   blue's whole log, as read under that same fence.
 //! - Green is promoted only after the decision, and blue never accepts a write after it.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::replication::{ClusterObservation, LogCoordinates, ReplicationState};
+use crate::replication::{
+    ApplierTask, ClusterObservation, LogCoordinates, ReplicationState, ReplicationStatus,
+};
 
 /// Drivers poll once a second until they see a switchover, so its first and last phases take this long.
 pub const ANNOUNCEMENT_MS: u64 = 1_500;
@@ -24,6 +27,9 @@ pub const MONITOR_GRACE_PERIOD: Duration = Duration::from_secs(30);
 const FENCE_MIN_MS: u64 = 300;
 /// Blue's writes stop only once green is at most this far behind.
 const LAG_SECONDS_MAX: u64 = 1;
+/// A fence is lifted after this time if a client of green keeps it from catching up.
+const BLOCKED_FENCE_MS: u64 = 5_000;
+const TIMED_OUT: &str = "the switchover timed out";
 
 /// One of the two clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -159,7 +165,7 @@ impl DeploymentRecord {
     /// Returns the rollback that is due. Blue's writer also stores it, so that a fence never outlasts its timeout.
     pub fn timed_out(&self, now_ms: u64) -> Option<Self> {
         let is_undecided = self.side == Side::Blue && matches!(self.phase, Phase::Initiated | Phase::Fenced);
-        (is_undecided && now_ms >= self.deadline_ms).then(|| self.rolled_back("the switchover timed out"))
+        (is_undecided && now_ms >= self.deadline_ms).then(|| self.rolled_back(TIMED_OUT))
     }
 
     fn in_phase(&self, phase: Phase) -> Self {
@@ -186,6 +192,23 @@ pub enum Step {
     MoveEndpoints,
 }
 
+/// The ends of blue's log that a controller has seen lately. A busy blue is always ahead of green, so the fence waits
+/// for an earlier end. A controller that has lost these only waits longer.
+#[derive(Clone, Debug, Default)]
+pub struct RecentLogEnds(VecDeque<(u64, LogCoordinates)>);
+
+impl RecentLogEnds {
+    /// Adds an answer of blue, and returns the value for [`DeploymentObservation::earlier_log_end`].
+    pub fn record(&mut self, blue: Option<&ClusterObservation>) -> Option<LogCoordinates> {
+        let (now_ms, end) = (blue?.now_ms, blue?.log_end.clone()?);
+        self.0.push_back((now_ms, end));
+        while self.0.get(1).is_some_and(|(time_ms, _)| now_ms.abs_diff(*time_ms) >= LAG_SECONDS_MAX * 1_000) {
+            self.0.pop_front();
+        }
+        self.0.front().map(|(_, end)| end.clone())
+    }
+}
+
 /// The answers of the two writers. `None` means that a writer cannot be reached.
 #[derive(Clone, Debug, Default)]
 pub struct DeploymentObservation {
@@ -197,6 +220,8 @@ pub struct DeploymentObservation {
     pub green: Option<ClusterObservation>,
     /// Whether [`Step::MoveEndpoints`] has taken full effect.
     pub has_moved_endpoints: bool,
+    /// The end of blue's log about a second ago. Without it, green must have reached the current end.
+    pub earlier_log_end: Option<LogCoordinates>,
 }
 
 /// The status of a deployment, as in the RDS API.
@@ -275,30 +300,60 @@ impl DeploymentObservation {
         }
     }
 
+    fn green_replication(&self) -> Option<&ReplicationStatus> {
+        self.side(Side::Green)?.0.replication.as_ref()
+    }
+
+    /// Returns why blue's writes must not stop yet, unless green will have the rest of the log in a moment.
+    fn green_delay(&self) -> Option<String> {
+        let Some(green) = self.green_replication() else {
+            return Some("green's writer cannot be reached".to_owned());
+        };
+        if green.state != ReplicationState::Running {
+            return Some(green.to_string());
+        }
+        let current_end = self.side(Side::Blue).and_then(|(blue, _)| blue.log_end.as_ref());
+        let is_close =
+            self.earlier_log_end.as_ref().or(current_end).is_some_and(|end| green.applied.has_reached(end))
+                && green.seconds_behind.is_some_and(|seconds| seconds <= LAG_SECONDS_MAX);
+        // Nothing says how long a statement or a client's transaction will take.
+        let is_busy = !green.blocked_by.is_empty() || matches!(green.task, Some(ApplierTask::Statement(_)));
+        (!is_close || is_busy).then(|| match green.describe_task() {
+            Some(task) => format!("green is {task}"),
+            None => "green has not caught up with blue".to_owned(),
+        })
+    }
+
     /// Returns what users are told.
     pub fn status(&self) -> DeploymentStatus {
         let (blue, green) = (self.side(Side::Blue), self.side(Side::Green));
         let decided = green.map(|(_, record)| record).filter(|record| record.phase >= Phase::Decided);
         let record = decided.or(blue.or(green).map(|(_, record)| record));
-        let replication = green.and_then(|(cluster, _)| cluster.replication.as_ref());
+        let replication = self.green_replication();
+        // Green is briefly busy with every change, which is not worth a report.
+        let delay = replication
+            .filter(|it| it.seconds_behind.is_some_and(|seconds| seconds > LAG_SECONDS_MAX))
+            .and_then(|_| self.green_delay());
         let is_blue_done = blue.is_none_or(|(_, record)| record.phase == Phase::Completed);
         let (state, details) = match (record, self.obstacle(), replication) {
             (Some(record), ..) if record.phase == Phase::Completed && is_blue_done => {
                 (DeploymentState::SwitchoverCompleted, String::new())
             }
             (Some(record), ..) if record.phase != Phase::Available => {
-                (DeploymentState::SwitchoverInProgress, String::new())
+                let delay = delay.filter(|_| record.phase < Phase::Decided);
+                (DeploymentState::SwitchoverInProgress, delay.unwrap_or_default())
             }
             (_, Some(obstacle), _) => (DeploymentState::InvalidConfiguration, obstacle),
             (Some(DeploymentRecord { failure: Some(failure), .. }), ..) => {
-                (DeploymentState::SwitchoverFailed, failure.clone())
+                let delay = delay.filter(|_| failure == TIMED_OUT).map(|delay| format!(": {delay}"));
+                (DeploymentState::SwitchoverFailed, format!("{failure}{}", delay.unwrap_or_default()))
             }
             _ if blue.is_none() => (DeploymentState::Provisioning, "waiting for blue's writer".to_owned()),
             (.., None) => (DeploymentState::Provisioning, "waiting for green's writer".to_owned()),
             (.., Some(replication)) if replication.state != ReplicationState::Running => {
                 (DeploymentState::Provisioning, replication.to_string())
             }
-            _ => (DeploymentState::Available, String::new()),
+            _ => (DeploymentState::Available, delay.unwrap_or_default()),
         };
         DeploymentStatus {
             state,
@@ -360,13 +415,16 @@ pub fn next_step(observed: &DeploymentObservation) -> Step {
         return Step::Wait;
     };
     let has_whole_log = blue_cluster.log_end.as_ref().is_some_and(|end| replication.applied.has_reached(end));
-    let is_close = replication.seconds_behind.is_some_and(|seconds| seconds <= LAG_SECONDS_MAX);
-    match blue.phase {
-        Phase::Initiated if is_close && has_lasted(green_cluster, green, ANNOUNCEMENT_MS) => {
+    let is_blocked = !replication.blocked_by.is_empty();
+    match (blue.phase, observed.green_delay()) {
+        (Phase::Initiated, None) if has_lasted(green_cluster, green, ANNOUNCEMENT_MS) => {
             store(DeploymentRecord { fenced_ms: blue_cluster.now_ms, ..blue.in_phase(Phase::Fenced) })
         }
-        Phase::Fenced if has_whole_log && has_lasted(green_cluster, green, FENCE_MIN_MS) => {
+        (Phase::Fenced, _) if has_whole_log && has_lasted(green_cluster, green, FENCE_MIN_MS) => {
             store(blue.in_phase(Phase::Decided))
+        }
+        (Phase::Fenced, Some(delay)) if is_blocked && has_lasted(blue_cluster, blue, BLOCKED_FENCE_MS) => {
+            store(blue.rolled_back(delay))
         }
         _ => Step::Wait,
     }

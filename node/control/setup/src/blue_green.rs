@@ -13,7 +13,7 @@ use std::time::Duration;
 use mysql::Conn;
 use node_api::blue_green::{
     DeploymentMember, DeploymentObservation, DeploymentRecord, DeploymentState, DeploymentStatus, Phase,
-    Side, Step, next_step,
+    RecentLogEnds, Side, Step, next_step,
 };
 use node_api::replication::{ClusterObservation, ReplicationCommand, ReplicationState, SourceConnection};
 
@@ -61,6 +61,7 @@ pub struct DeploymentController<P> {
     id: String,
     connections: [Option<Conn>; 2],
     has_moved_endpoints: bool,
+    log_ends: RecentLogEnds,
     /// Why a side has refused the last observation, such as a wrong password.
     refusal: Option<String>,
 }
@@ -68,7 +69,14 @@ pub struct DeploymentController<P> {
 impl<P: DeploymentPlatform> DeploymentController<P> {
     /// `id` must differ from that of every earlier deployment of these clusters.
     pub fn new(id: String, platform: P) -> Self {
-        Self { platform, id, connections: [None, None], has_moved_endpoints: false, refusal: None }
+        Self {
+            platform,
+            id,
+            connections: [None, None],
+            has_moved_endpoints: false,
+            log_ends: RecentLogEnds::default(),
+            refusal: None,
+        }
     }
 
     /// Checks that blue can be a source, and stores its record. Clone blue only after this has succeeded.
@@ -191,6 +199,7 @@ impl<P: DeploymentPlatform> DeploymentController<P> {
         let (blue, green) = (observe(Side::Blue), observe(Side::Green));
         DeploymentObservation {
             id: self.id.clone(),
+            earlier_log_end: self.log_ends.record(blue.as_ref()),
             blue,
             green,
             has_moved_endpoints: self.has_moved_endpoints,

@@ -7,7 +7,9 @@ mod cluster;
 mod world;
 
 use node_api::blue_green::{DeploymentObservation, DeploymentRecord, Phase, Side, Step, next_step};
+use node_api::replication::{ApplierTask, ReplicationState, ReplicationStatus};
 
+use self::cluster::{Applier, DEPLOYMENT_ID, ModelCluster};
 use self::world::{Outcome, Protocol, Violation, run};
 
 const SEEDS: u64 = 1_000;
@@ -40,6 +42,48 @@ fn switchover_under_faults_keeps_one_writable_side_and_every_write() {
     ];
     println!("of {SEEDS} runs: {counts:?}");
     assert!(counts.iter().all(|(_, runs)| *runs >= 20), "{counts:?}");
+}
+
+/// Returns blue's next record, after both sides have been in a phase for a minute. Green reports no lag.
+fn next_record(
+    phase: Phase,
+    missing_writes: u64,
+    change: fn(&mut ReplicationStatus),
+) -> Option<DeploymentRecord> {
+    let [mut blue, mut green] = ModelCluster::pair();
+    blue.writes = 20;
+    let applied = blue.writes - missing_writes;
+    green.applier = Some(Applier { state: ReplicationState::Running, applied, ..Applier::default() });
+    let [blue, mut green] = [(blue, Side::Blue), (green, Side::Green)].map(|(cluster, side)| {
+        let mut observed = cluster.observe();
+        let changed_ms = observed.now_ms - 60_000;
+        observed.deployment =
+            observed.deployment.map(|it| DeploymentRecord { side, phase, changed_ms, ..it });
+        observed
+    });
+    green.replication.iter_mut().for_each(change);
+    let (id, blue, green) = (DEPLOYMENT_ID.to_owned(), Some(blue), Some(green));
+    match next_step(&DeploymentObservation { id, blue, green, ..DeploymentObservation::default() }) {
+        Step::Store(record) => Some(*record),
+        _ => None,
+    }
+}
+
+#[test]
+fn blue_is_fenced_only_while_green_can_catch_up() {
+    let migrate =
+        |green: &mut ReplicationStatus| green.task = Some(ApplierTask::Statement("ALTER TABLE t".into()));
+    let block = |green: &mut ReplicationStatus| {
+        (green.task, green.blocked_by) = (Some(ApplierTask::Rows("app.t".into())), vec![9]);
+    };
+    assert_eq!(next_record(Phase::Initiated, 0, |_| {}).map(|it| it.phase), Some(Phase::Fenced));
+    assert_eq!(next_record(Phase::Initiated, 1, |_| {}), None);
+    assert_eq!(next_record(Phase::Initiated, 0, migrate), None);
+    assert_eq!(next_record(Phase::Initiated, 0, block), None);
+    assert_eq!(next_record(Phase::Fenced, 1, migrate), None);
+    let failure = next_record(Phase::Fenced, 1, block).and_then(|it| it.failure);
+    let expected = "green is applying changes to app.t, and waiting for a lock of connection 9";
+    assert_eq!(failure.as_deref(), Some(expected));
 }
 
 fn decide_without_the_whole_log(observed: &DeploymentObservation) -> Step {

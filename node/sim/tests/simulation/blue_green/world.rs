@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use node_api::blue_green::{DeploymentObservation, DeploymentRecord, DeploymentState, Phase, Side, Step};
+use node_api::blue_green::{
+    DeploymentObservation, DeploymentRecord, DeploymentState, Phase, RecentLogEnds, Side, Step,
+};
 use node_api::replication::{ClusterObservation, ReplicationCommand, ReplicationState, SourceConnection};
 use node_sim::Random;
 
@@ -58,6 +60,7 @@ enum Role {
 struct Process {
     role: Role,
     observed: DeploymentObservation,
+    log_ends: RecentLogEnds,
     /// Each cluster takes two reads: its record, and the end of its log.
     reads: usize,
     paused_until_ms: u64,
@@ -66,7 +69,7 @@ struct Process {
 impl Process {
     fn new(role: Role) -> Process {
         let observed = DeploymentObservation { id: DEPLOYMENT_ID.to_owned(), ..Default::default() };
-        Process { role, observed, reads: 0, paused_until_ms: 0 }
+        Process { role, observed, log_ends: RecentLogEnds::default(), reads: 0, paused_until_ms: 0 }
     }
 }
 
@@ -202,6 +205,7 @@ impl World {
             self.read(process);
         } else {
             process.reads = 0;
+            process.observed.earlier_log_end = process.log_ends.record(process.observed.blue.as_ref());
             match &mut process.role {
                 Role::Controller => self.take_step(&mut process.observed),
                 Role::User { .. } if self.removal_ms.is_some_and(|at| self.now_ms >= at) => self.remove(),
