@@ -25,6 +25,8 @@ const JOURNAL_COLUMNS: &str = "name VARCHAR(63) PRIMARY KEY,
     last_error TEXT,
     completed_digest CHAR(64) NOT NULL DEFAULT ''";
 const LOCK: &str = "borealis_operator.init_sql";
+/// Up to release 0.3.0, every script was split as if the server had this version.
+const FORMER_SERVER_VERSION: u32 = 80_099;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ScriptError {
@@ -100,7 +102,12 @@ pub fn hold_if_undone(connection: &mut Conn, script: &LoadedScript) -> Result<()
 
 /// Runs the statements of a script that have not run yet, in a new session. The journal table must exist.
 pub fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Result<(), ScriptError> {
-    let statements = script::parse(&script.text)?;
+    let (major, minor, patch) = connection.server_version();
+    let version = u32::from(major) * 10_000 + u32::from(minor) * 100 + u32::from(patch);
+    let statements = match script::parse(&script.text, version) {
+        Err(error) if script::parse(&script.text, FORMER_SERVER_VERSION).is_err() => return Err(error.into()),
+        statements => statements,
+    };
     if !sql::try_lock(&mut connection, LOCK)? {
         return Err(ScriptError::Locked);
     }
@@ -108,6 +115,7 @@ pub fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Resul
     if entry.is_completed {
         return Ok(());
     }
+    let statements = entry.statements_to_continue(&script.text, statements)?;
     if entry.last_error == script.undone_marker() {
         return Err(ScriptError::Undone);
     }
@@ -128,6 +136,7 @@ pub fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Resul
 }
 
 /// A script's row in the journal.
+#[derive(Default)]
 struct JournalEntry {
     done: usize,
     /// Hash of the completed statements.
@@ -169,6 +178,34 @@ impl JournalEntry {
             last_error,
             is_completed: !completed.is_empty(),
         })
+    }
+
+    /// Returns whether these are the statements that have run or were pending.
+    fn describes(&self, statements: &[Statement<'_>]) -> bool {
+        let has_digest = |count: usize, digest: &str| {
+            digest.is_empty()
+                || count
+                    .checked_sub(1)
+                    .and_then(|last| statements.get(last))
+                    .is_some_and(|it| it.digest == digest)
+        };
+        has_digest(self.done, &self.digest) && has_digest(self.done + 1, &self.pending_digest)
+    }
+
+    /// A script keeps the statements with which it has started, even if the server's version gives it others.
+    fn statements_to_continue<'a>(
+        &self,
+        text: &'a str,
+        current: Result<Vec<Statement<'a>>, ParseError>,
+    ) -> Result<Vec<Statement<'a>>, ParseError> {
+        let has_started = self.done > 0 || !self.pending_digest.is_empty();
+        if !has_started || current.as_ref().is_ok_and(|statements| self.describes(statements)) {
+            return current;
+        }
+        script::parse(text, FORMER_SERVER_VERSION)
+            .ok()
+            .filter(|former| self.describes(former))
+            .map_or(current, Ok)
     }
 }
 
@@ -403,5 +440,25 @@ pub fn script_source(script: &InitScript) -> (&'static str, &KeyReference) {
     match &script.secret_key_ref {
         Some(reference) => ("Secret", reference),
         None => ("ConfigMap", script.config_map_key_ref.as_ref().expect("a validated script has one source")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn started_script_keeps_its_statements_on_a_later_version() {
+        let text = "/*!80400 DO 1 */; DO 2; DO 3";
+        let continued = |started_on: u32, done: usize| {
+            let started = script::parse(text, started_on).unwrap();
+            let digest = started[..done].last().map(|it| it.digest.clone()).unwrap_or_default();
+            let entry = JournalEntry { done, digest, ..JournalEntry::default() };
+            let statements = entry.statements_to_continue(text, script::parse(text, 80_407)).unwrap();
+            statements[done..].iter().map(|it| it.text).collect::<Vec<_>>()
+        };
+        assert_eq!(continued(FORMER_SERVER_VERSION, 0), ["/*!80400 DO 1 */", "DO 2", "DO 3"]);
+        assert_eq!(continued(FORMER_SERVER_VERSION, 1), ["DO 3"]);
+        assert_eq!(continued(80_407, 1), ["DO 2", "DO 3"]);
     }
 }

@@ -3,15 +3,15 @@
 
 mod classify;
 mod encoding;
-mod lexer;
 mod session_state;
+mod splitter;
 
 use super::sql::digest;
 pub(super) use classify::{DdlRecovery, StatementKind};
 pub use encoding::decode_script;
-use lexer::{Lexer, Token};
 use session_state::StateAccess;
 pub(super) use session_state::{LostState, plan_replay};
+use splitter::{RawStatement, Splitter, Token};
 
 /// A script that cannot be run.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,11 +36,12 @@ pub(super) struct Statement<'a> {
     state: StateAccess,
 }
 
-pub(super) fn parse(script: &str) -> Result<Vec<Statement<'_>>, ParseError> {
-    let mut lexer = Lexer::new(script.trim_start_matches('\u{feff}'));
+/// `server_version`, such as 80039, decides which comments are statements.
+pub(super) fn parse(script: &str, server_version: u32) -> Result<Vec<Statement<'_>>, ParseError> {
+    let mut splitter = Splitter::new(script.trim_start_matches('\u{feff}'), server_version);
     let mut statements: Vec<Statement<'_>> = Vec::new();
     let mut has_table_locks = false;
-    while let Some(lexer::RawStatement { text, line, tokens }) = lexer.next_statement()? {
+    while let Some(RawStatement { text, line, tokens }) = splitter.next_statement()? {
         let kind =
             classify::classify(&tokens, has_table_locks).map_err(|problem| ParseError { line, problem })?;
         has_table_locks = starts_with(&tokens, &["LOCK"])

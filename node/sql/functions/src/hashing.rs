@@ -13,7 +13,6 @@ use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::performance_schema;
 use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::literals::lower_hex;
-use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 use node_tables::encoding::Cell;
 use sha1::Sha1;
@@ -183,8 +182,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("uuid_to_bin", |args, _| {
 
 /// Computes the digest of the SQL statement in the first argument.
 fn statement_digest(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<performance_schema::Digest> {
-    let ansi_quotes = ctx.session.lock().variables.sql_mode().contains(SqlMode::ANSI_QUOTES);
-    Ok(performance_schema::digest(&args.text(0)?, ansi_quotes))
+    let mode = ctx.session.lock().variables.sql_mode();
+    Ok(performance_schema::digest(&args.text(0)?, mode))
 }
 
 /// Returns the 32 digits of a valid UUID.

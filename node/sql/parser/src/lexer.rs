@@ -1,9 +1,10 @@
-//! The lexer for MySQL's dialect. The contents of executable comments (`/*! … */`, `/*!40101 … */`) are
+//! The parser's tokens, which are the lexemes of [`node_sql_lexer`] with their values. The contents of executable comments (`/*! … */`, `/*!40101 … */`) are
 //! tokenized as ordinary SQL.
 
 use std::borrow::Cow;
-use std::ops::Range;
 
+use node_sql_lexer::{Dialect, Lexeme, LexemeKind};
+use node_sql_types::collation::Collation;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
@@ -46,283 +47,112 @@ pub struct Token {
     pub end: usize,
 }
 
-const OPERATORS: &[&str] = &[
-    "<=>", "->>", "<<", ">>", "<=", ">=", "<>", "!=", ":=", "||", "&&", "->", "(", ")", ",", ".", ";", "+",
-    "-", "*", "/", "%", "^", "&", "|", "~", "!", "=", "<", ">", "@", ":", "{", "}",
-];
+/// Returns the rules by which a session with this SQL mode divides its statements into lexemes.
+pub fn dialect(mode: SqlMode) -> Dialect {
+    Dialect {
+        version: mode.version().id(),
+        has_ansi_quotes: mode.contains(SqlMode::ANSI_QUOTES),
+        has_backslash_escapes: !mode.contains(SqlMode::NO_BACKSLASH_ESCAPES),
+    }
+}
 
 struct Lexer<'a> {
     text: &'a str,
-    bytes: &'a [u8],
-    at: usize,
-    in_executable: bool,
-    /// The characters that could make another version treat a comment differently.
-    version_marks: Vec<Range<usize>>,
-    mode: SqlMode,
-}
-
-fn is_word_start(b: u8) -> bool {
-    b.is_ascii_alphabetic() || b == b'_' || b == b'$' || b >= 0x80
-}
-
-/// Returns whether the byte can be part of a comparison operator.
-fn is_comparison_char(b: u8) -> bool {
-    matches!(b, b'=' | b'<' | b'>' | b'!')
-}
-
-fn is_word_char(b: u8) -> bool {
-    is_word_start(b) || b.is_ascii_digit()
+    lexemes: node_sql_lexer::Lexer<'a>,
+    has_backslash_escapes: bool,
 }
 
 impl<'a> Lexer<'a> {
     fn new(text: &'a str, mode: SqlMode) -> Self {
-        Self { text, bytes: text.as_bytes(), at: 0, in_executable: false, version_marks: Vec::new(), mode }
-    }
-
-    fn peek_byte(&self, ahead: usize) -> u8 {
-        self.bytes.get(self.at + ahead).copied().unwrap_or(0)
-    }
-
-    fn error(&self, at: usize) -> SqlError {
-        syntax_error(self.text, at)
-    }
-
-    fn skip_while(&mut self, test: fn(u8) -> bool) {
-        while self.at < self.bytes.len() && test(self.peek_byte(0)) {
-            self.at += 1;
+        let dialect = dialect(mode);
+        Self {
+            text,
+            lexemes: node_sql_lexer::Lexer::new(text, dialect),
+            has_backslash_escapes: dialect.has_backslash_escapes,
         }
-    }
-
-    /// Skips whitespace and comments, and enters and leaves executable comments.
-    fn skip_whitespace(&mut self) -> SqlResult<()> {
-        loop {
-            match self.peek_byte(0) {
-                b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c => self.at += 1,
-                b'#' => self.skip_while(|b| b != b'\n'),
-                b'-' if self.peek_byte(1) == b'-' && self.peek_byte(2) <= b' ' => {
-                    self.skip_while(|b| b != b'\n')
-                }
-                b'/' if self.peek_byte(1) == b'*' => self.open_comment()?,
-                b'*' if self.in_executable && self.peek_byte(1) == b'/' => {
-                    self.in_executable = false;
-                    self.at += 2;
-                }
-                _ => return Ok(()),
-            }
-        }
-    }
-
-    fn open_comment(&mut self) -> SqlResult<()> {
-        let start = self.at;
-        if self.peek_byte(2) == b'!' && !self.in_executable {
-            let digits = self.bytes[self.at + 3..].iter().take(6).take_while(|b| b.is_ascii_digit()).count();
-            let digits = if digits >= 5 { digits } else { 0 };
-            let version = self.text[self.at + 3..self.at + 3 + digits].parse::<u32>().unwrap_or(0);
-            if version <= self.mode.version().id() {
-                self.at += 3 + digits;
-                self.in_executable = true;
-                if version > EngineVersion::V8_0.id() {
-                    self.version_marks.push(start + 3..self.at);
-                }
-                return Ok(());
-            }
-        }
-        if self.peek_byte(2) == b'!' {
-            self.version_marks.push(start + 2..start + 3);
-        }
-        let Some(length) = self.text[self.at + 2..].find("*/") else { return Err(self.error(start)) };
-        self.at += 2 + length + 2;
-        Ok(())
     }
 
     fn next_token(&mut self) -> SqlResult<Token> {
-        self.skip_whitespace()?;
-        let start = self.at;
-        // Some C clients include the terminating NUL byte.
-        if start >= self.bytes.len() || self.bytes[start..] == [0] {
-            return Ok(Token { tok: TokenKind::End, start, end: start });
-        }
-        let tok = self.scan(start)?;
-        Ok(Token { tok, start, end: self.at })
-    }
-
-    fn scan(&mut self, start: usize) -> SqlResult<TokenKind> {
-        let (tok, length) = match (self.peek_byte(0), self.peek_byte(1)) {
-            (b'"', _) if self.mode.contains(SqlMode::ANSI_QUOTES) => {
-                return Ok(TokenKind::Quoted(replace_non_bmp(self.scan_quoted(b'"', false)?)));
-            }
-            (b'`', _) => return Ok(TokenKind::Quoted(replace_non_bmp(self.scan_quoted(b'`', false)?))),
-            (quote @ (b'\'' | b'"'), _) => return Ok(TokenKind::Str(self.scan_quoted(quote, true)?)),
-            (b'?', _) => (TokenKind::Param, 1),
-            (b'@', b'@') => (TokenKind::AtAt, 2),
-            (b'@', next) if is_word_char(next) || b".'\"`".contains(&next) => {
-                return self.scan_user_variable(start);
-            }
-            (b'0'..=b'9', _) => {
-                let Some(after) = self.skip_incomplete_exponent() else { return Ok(self.scan_number()) };
-                self.at = after;
-                return self.scan(after);
-            }
-            // MySQL reads `!!` as a single `!`.
-            (b'!', b'!') => (TokenKind::Op("!"), 2),
-            (b'.', b'0'..=b'9') if !self.follows_identifier(start) => return Ok(self.scan_number()),
-            (b'x' | b'X', b'\'') => return self.scan_radix_string(16),
-            (b'b' | b'B', b'\'') => return self.scan_radix_string(2),
-            (b'n' | b'N', b'\'') => (TokenKind::Introducer("utf8mb3".to_owned()), 1),
-            (first, _) if is_word_start(first) => return Ok(self.scan_word(start)),
-            (first, _) if is_comparison_char(first) => return self.scan_comparison(start),
-            _ => {
-                let op = OPERATORS.iter().find(|op| self.bytes[start..].starts_with(op.as_bytes()));
-                op.map(|op| (TokenKind::Op(op), op.len())).ok_or_else(|| self.error(start))?
-            }
-        };
-        self.at += length;
-        Ok(tok)
-    }
-
-    /// Scans adjacent comparison characters as one operator, as MySQL does. `1=!0` is therefore a syntax
-    /// error.
-    fn scan_comparison(&mut self, start: usize) -> SqlResult<TokenKind> {
-        let mut length = 1 + usize::from(is_comparison_char(self.peek_byte(1)));
-        if self.peek_byte(0) == b'<'
-            && length == 2
-            && is_comparison_char(self.peek_byte(2))
-            && self.peek_byte(2) != b'<'
-        {
-            length = 3;
-        }
-        self.at += length;
-        let written = &self.bytes[start..self.at];
-        match OPERATORS.iter().find(|op| op.as_bytes() == written) {
-            Some(op) => Ok(TokenKind::Op(op)),
-            // MySQL reads `!!1` as `!1`.
-            None if written[0] == b'!' => Ok(TokenKind::Op("!")),
-            None => Err(self.error(start)),
-        }
-    }
-
-    /// Returns whether the `.` at this offset continues a qualified name.
-    fn follows_identifier(&self, at: usize) -> bool {
-        at > 0 && (is_word_char(self.bytes[at - 1]) || self.bytes[at - 1] == b'`')
-    }
-
-    fn scan_word(&mut self, start: usize) -> TokenKind {
-        self.skip_while(is_word_char);
-        let word = &self.text[start..self.at];
-        if let Some(charset) = word.strip_prefix('_') {
-            let next = self.bytes[self.at..].iter().position(|b| !b.is_ascii_whitespace());
-            let quote = next.map(|n| self.bytes[self.at + n]);
-            let known = node_sql_types::collation::Collation::default_for_charset(charset).is_some();
-            if known && matches!(quote, Some(b'\'' | b'"' | b'x' | b'X' | b'0' | b'b' | b'B')) {
-                return TokenKind::Introducer(charset.to_ascii_lowercase());
-            }
-        }
-        TokenKind::Word(word.to_owned())
-    }
-
-    /// Scans `@name` or `@'name'`.
-    fn scan_user_variable(&mut self, start: usize) -> SqlResult<TokenKind> {
-        self.at += 1;
-        if let quote @ (b'\'' | b'"' | b'`') = self.peek_byte(0) {
-            return Ok(TokenKind::UserVar(self.scan_quoted(quote, quote != b'`')?));
-        }
-        self.skip_while(|b| is_word_char(b) || b == b'.');
-        Ok(TokenKind::UserVar(self.text[start + 1..self.at].to_owned()))
-    }
-
-    /// If the input is a number whose exponent has no digits, such as `1.e`, followed by an operator, returns
-    /// the offset of that operator. MySQL silently skips such a number.
-    fn skip_incomplete_exponent(&self) -> Option<usize> {
-        let rest = &self.bytes[self.at..];
-        let point = rest.iter().position(|b| !b.is_ascii_digit()).filter(|at| rest[*at] == b'.')?;
-        let fraction = rest[point + 1..].iter().take_while(|b| b.is_ascii_digit()).count();
-        let power = point + 1 + fraction;
-        let after = power + 1 + usize::from(matches!(rest.get(power + 1), Some(b'+' | b'-')));
-        let cut = matches!(rest.get(power), Some(b'e' | b'E')) && b"()*/%^&|,.<>=".contains(rest.get(after)?);
-        cut.then_some(self.at + after)
-    }
-
-    /// Returns the length of the `e`, `e+` or `e-` that starts an exponent at offset `ahead`, if there is
-    /// one.
-    fn exponent_prefix_len(&self, ahead: usize) -> Option<usize> {
-        let length = 1 + usize::from(matches!(self.peek_byte(ahead + 1), b'+' | b'-'));
-        (matches!(self.peek_byte(ahead), b'e' | b'E') && self.peek_byte(ahead + length).is_ascii_digit())
-            .then_some(length)
-    }
-
-    fn scan_number(&mut self) -> TokenKind {
-        let start = self.at;
-        if self.peek_byte(0) == b'0' && matches!(self.peek_byte(1), b'x' | b'b') {
-            let radix = if self.peek_byte(1) == b'x' { 16 } else { 2 };
-            let after = &self.text[start + 2..];
-            let digits = after.find(|c: char| !c.is_digit(radix)).unwrap_or(after.len());
-            if digits > 0 && !is_word_char(self.peek_byte(2 + digits)) {
-                self.at += 2 + digits;
-                return TokenKind::Bytes(radix_digits_to_bytes(&after[..digits], radix));
-            }
-        }
-        self.skip_while(|b| b.is_ascii_digit());
-        let integer_end = self.at;
-        let mut kind: fn(String) -> TokenKind = TokenKind::Int;
-        if self.peek_byte(0) == b'.'
-            && (!is_word_start(self.peek_byte(1)) || self.exponent_prefix_len(1).is_some())
-        {
-            kind = TokenKind::Decimal;
-            self.at += 1;
-            self.skip_while(|b| b.is_ascii_digit());
-        }
-        if let Some(length) = self.exponent_prefix_len(0) {
-            kind = TokenKind::Float;
-            self.at += length;
-            self.skip_while(|b| b.is_ascii_digit());
-        }
-        if self.at == integer_end && is_word_start(self.peek_byte(0)) {
-            // An identifier may begin with digits.
-            kind = TokenKind::Word;
-            self.skip_while(is_word_char);
-        }
-        kind(self.text[start..self.at].to_owned())
-    }
-
-    fn scan_radix_string(&mut self, radix: u32) -> SqlResult<TokenKind> {
-        let start = self.at;
-        self.at += 1;
-        let text = self.scan_quoted(b'\'', true)?;
-        if !text.chars().all(|c| c.is_digit(radix)) || (radix == 16 && text.len() % 2 == 1) {
-            return Err(self.error(start));
-        }
-        Ok(TokenKind::Bytes(radix_digits_to_bytes(&text, radix)))
-    }
-
-    /// Scans a quoted string or identifier. `escapes` enables backslash escapes.
-    fn scan_quoted(&mut self, quote: u8, escapes: bool) -> SqlResult<String> {
-        let start = self.at;
-        let escapes = escapes && !self.mode.contains(SqlMode::NO_BACKSLASH_ESCAPES);
-        self.at += 1;
-        let mut out: Vec<u8> = Vec::new();
-        loop {
-            let rest = &self.bytes[self.at..];
-            let plain = match escapes {
-                true => memchr::memchr2(quote, b'\\', rest),
-                false => memchr::memchr(quote, rest),
-            };
-            let Some(plain) = plain else { return Err(self.error(start)) };
-            out.extend_from_slice(&rest[..plain]);
-            self.at += plain + 1;
-            if rest[plain] == quote {
-                if self.peek_byte(0) != quote {
-                    break;
+        let mut ignored_start = None;
+        while let Some(Lexeme { kind, start, end }) = self.lexemes.next() {
+            let written = &self.text[start..end];
+            let tok = match kind {
+                LexemeKind::Word => word_token(written, &self.text[end..]),
+                LexemeKind::QuotedName => TokenKind::Quoted(replace_non_bmp(unquote(written, false))),
+                LexemeKind::String => TokenKind::Str(unquote(written, self.has_backslash_escapes)),
+                LexemeKind::NationalPrefix => TokenKind::Introducer("utf8mb3".to_owned()),
+                LexemeKind::Integer => TokenKind::Int(written.to_owned()),
+                LexemeKind::Decimal => TokenKind::Decimal(written.to_owned()),
+                LexemeKind::Float => TokenKind::Float(written.to_owned()),
+                LexemeKind::RadixNumber(radix) => {
+                    TokenKind::Bytes(radix_digits_to_bytes(&written[2..], radix))
                 }
-                self.at += 1;
-                out.push(quote);
-            } else {
-                let Some(&escaped) = self.bytes.get(self.at) else { return Err(self.error(start)) };
-                self.at += 1;
-                unescape(escaped, &mut out);
-            }
+                LexemeKind::RadixString(radix) => {
+                    let digits = unquote(&written[1..], self.has_backslash_escapes);
+                    if !digits.chars().all(|c| c.is_digit(radix)) || (radix == 16 && digits.len() % 2 == 1) {
+                        return Err(syntax_error(self.text, start));
+                    }
+                    TokenKind::Bytes(radix_digits_to_bytes(&digits, radix))
+                }
+                LexemeKind::UserVariable => TokenKind::UserVar(match written.as_bytes()[1] {
+                    b'\'' | b'"' => unquote(&written[1..], self.has_backslash_escapes),
+                    b'`' => unquote(&written[1..], false),
+                    _ => written[1..].to_owned(),
+                }),
+                LexemeKind::SystemVariablePrefix => TokenKind::AtAt,
+                LexemeKind::Parameter => TokenKind::Param,
+                LexemeKind::Operator(operator) => TokenKind::Op(operator),
+                LexemeKind::IncompleteNumber => {
+                    ignored_start = ignored_start.or(Some(start));
+                    continue;
+                }
+                LexemeKind::ExecutableCommentStart(_)
+                | LexemeKind::ExecutableCommentEnd
+                | LexemeKind::SkippedComment
+                | LexemeKind::Hint => continue,
+                // Some C clients include the terminating NUL byte.
+                LexemeKind::Invalid if &self.text[start..] == "\0" => {
+                    return Ok(Token { tok: TokenKind::End, start, end: start });
+                }
+                LexemeKind::UnclosedQuote => {
+                    return Err(syntax_error(self.text, start + written.find(['\'', '"', '`']).unwrap_or(0)));
+                }
+                LexemeKind::UnclosedComment | LexemeKind::Invalid => {
+                    return Err(syntax_error(self.text, start));
+                }
+            };
+            return Ok(Token { tok, start: ignored_start.unwrap_or(start), end });
         }
-        String::from_utf8(out).map_err(|_| self.error(start))
+        Ok(Token { tok: TokenKind::End, start: self.text.len(), end: self.text.len() })
     }
+}
+
+/// A character set's name after `_` is an introducer if a literal may follow it.
+fn word_token(word: &str, rest: &str) -> TokenKind {
+    match word.strip_prefix('_') {
+        Some(charset)
+            if rest.trim_ascii_start().starts_with(['\'', '"', 'x', 'X', '0', 'b', 'B'])
+                && Collation::default_for_charset(charset).is_some() =>
+        {
+            TokenKind::Introducer(charset.to_ascii_lowercase())
+        }
+        _ => TokenKind::Word(word.to_owned()),
+    }
+}
+
+/// Returns the value of a quoted lexeme.
+fn unquote(quoted: &str, has_escapes: bool) -> String {
+    let (quote, mut rest) = (quoted.as_bytes()[0], &quoted[1..quoted.len() - 1]);
+    let escape = if has_escapes { b'\\' } else { quote };
+    let mut value = String::with_capacity(rest.len());
+    while let Some(plain) = memchr::memchr2(quote, escape, rest.as_bytes()) {
+        value.push_str(&rest[..plain]);
+        let mut after = rest[plain + 1..].chars();
+        // The second of two quotes stands for itself, like an escaped one.
+        unescape(after.next().expect("the lexer has found the end of the quote"), &mut value);
+        rest = after.as_str();
+    }
+    value + rest
 }
 
 /// The first of the Unicode noncharacters that represent bytes that are not valid UTF-8. Each such byte
@@ -379,16 +209,16 @@ pub fn unescape_invalid_utf8(text: &str) -> Option<Vec<u8>> {
     found.then_some(bytes)
 }
 
-fn unescape(escaped: u8, out: &mut Vec<u8>) {
+fn unescape(escaped: char, out: &mut String) {
     match escaped {
-        b'0' => out.push(0),
-        b'n' => out.push(b'\n'),
-        b't' => out.push(b'\t'),
-        b'r' => out.push(b'\r'),
-        b'b' => out.push(8),
-        b'Z' => out.push(26),
+        '0' => out.push('\0'),
+        'n' => out.push('\n'),
+        't' => out.push('\t'),
+        'r' => out.push('\r'),
+        'b' => out.push('\x08'),
+        'Z' => out.push('\x1a'),
         // `\%` and `\_` keep their backslash, for use in LIKE patterns.
-        b'%' | b'_' => out.extend([b'\\', escaped]),
+        '%' | '_' => out.extend(['\\', escaped]),
         other => out.push(other),
     }
 }
@@ -414,17 +244,26 @@ pub fn tokenize(text: &str, mode: SqlMode) -> SqlResult<Vec<Token>> {
 
 /// Returns a statement in which every version executes the same comments as this one does.
 pub fn without_version_conditions(text: &str, mode: SqlMode) -> SqlResult<String> {
-    let mut lexer = Lexer::new(text, mode);
-    while lexer.next_token()?.tok != TokenKind::End {}
-    let mut text = text.as_bytes().to_vec();
-    lexer.version_marks.into_iter().for_each(|mark| text[mark].fill(b' '));
-    String::from_utf8(text).map_err(SqlError::internal)
+    let mut resolved = text.to_owned();
+    for Lexeme { kind, start, end } in node_sql_lexer::Lexer::new(text, dialect(mode)) {
+        let mark = match kind {
+            LexemeKind::ExecutableCommentStart(version) if version > EngineVersion::V8_0.id() => {
+                start + 3..end
+            }
+            LexemeKind::SkippedComment => start + 2..start + 3,
+            LexemeKind::UnclosedQuote | LexemeKind::UnclosedComment => return Err(syntax_error(text, start)),
+            _ => continue,
+        };
+        resolved.replace_range(mark.clone(), &" ".repeat(mark.len()));
+    }
+    Ok(resolved)
 }
 
 /// Returns the tokens before the first lexical error, such as an unterminated string.
 pub(crate) fn tokenize_until_error(text: &str, mode: SqlMode) -> Vec<Token> {
     let mut lexer = Lexer::new(text, mode);
-    let mut all: Vec<Token> = std::iter::from_fn(|| lexer.next_token().ok()).collect();
+    let tokens = std::iter::from_fn(|| lexer.next_token().ok());
+    let mut all: Vec<Token> = tokens.take_while(|token| token.tok != TokenKind::End).collect();
     let end = all.last().map_or(0, |token| token.end);
     all.push(Token { tok: TokenKind::End, start: end, end });
     all

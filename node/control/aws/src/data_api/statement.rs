@@ -4,6 +4,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use mysql::Value;
+use node_sql_lexer::{Dialect, Lexeme, LexemeKind, Lexer};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -61,7 +62,7 @@ impl<'a> ParameterizedStatement<'a> {
     pub(super) fn parse(sql: &'a str, no_backslash_escapes: bool) -> ParameterizedStatement<'a> {
         let (mut parts, mut begin) = (Vec::new(), 0);
         for (at, token) in tokens(sql, no_backslash_escapes) {
-            if let Some(name) = token.strip_prefix(':').filter(|name| !name.is_empty()) {
+            if let Some(name) = token.strip_prefix(':').filter(|name| !matches!(*name, "" | "=")) {
                 parts.push((&sql[begin..at], name));
                 begin = at + token.len();
             }
@@ -105,48 +106,27 @@ impl<'a> ParameterizedStatement<'a> {
     }
 }
 
-/// Returns the tokens of a statement with their offsets, except for white space and comments.
+/// Returns the lexemes of a statement with their offsets. A parameter is one lexeme, and it may be inside a hint or an
+/// executable comment of any version.
 pub(super) fn tokens(sql: &str, no_backslash_escapes: bool) -> impl Iterator<Item = (usize, &str)> {
-    let mut end = 0;
-    let all = std::iter::from_fn(move || {
-        let begin = (end < sql.len()).then_some(end)?;
-        end += token_length(&sql[begin..], no_backslash_escapes);
-        Some((begin, &sql[begin..end]))
-    });
-    all.filter(|(_, token)| !token.trim().is_empty() && !is_comment(token))
-}
-
-/// Returns the length of the first token: a parameter, a quoted string or identifier, a comment, or a single
-/// character.
-fn token_length(text: &str, no_backslash_escapes: bool) -> usize {
-    let bytes = text.as_bytes();
-    let until =
-        |end: &str, from: usize| text[from..].find(end).map_or(text.len(), |at| from + at + end.len());
-    match bytes[0] {
-        quote @ (b'\'' | b'"' | b'`') => {
-            let mut at = 1;
-            while at < bytes.len() && bytes[at] != quote {
-                at += if bytes[at] == b'\\' && quote != b'`' && !no_backslash_escapes { 2 } else { 1 };
+    let dialect = Dialect { has_backslash_escapes: !no_backslash_escapes, ..Dialect::of_version(u32::MAX) };
+    let mut lexer = Lexer::new(sql, dialect);
+    std::iter::from_fn(move || {
+        let Lexeme { kind, start, mut end } =
+            lexer.find(|lexeme| lexeme.kind != LexemeKind::UnclosedComment)?;
+        match kind {
+            LexemeKind::Operator(":") => {
+                end += sql[end..]
+                    .bytes()
+                    .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
+                    .count()
             }
-            (at + 1).min(text.len())
+            LexemeKind::Hint => end = start + "/*+".len(),
+            _ => {}
         }
-        b':' => {
-            let letter = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_';
-            1 + bytes[1..].iter().take_while(letter).count()
-        }
-        _ if !is_comment(text) => text.chars().next().map_or(1, char::len_utf8),
-        b'/' => until("*/", 2),
-        _ => until("\n", 1),
-    }
-}
-
-/// Returns whether the text starts with a comment. `/*!` and `/*+` do not count, because the server
-/// interprets their content.
-fn is_comment(text: &str) -> bool {
-    let dashes =
-        text.strip_prefix("--").is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
-    let enclosed = text.starts_with("/*") && !text.starts_with("/*!") && !text.starts_with("/*+");
-    dashes || enclosed || text.starts_with('#')
+        lexer.seek(end);
+        Some((start, &sql[start..end]))
+    })
 }
 
 impl SqlParameter {
@@ -255,6 +235,7 @@ mod tests {
                 "SELECT 1 -- :id\n, 7 # :x\n/* :y */ /*! , 7 */",
             ),
             ("SELECT @a := 'é''' , 5--:id", "SELECT @a := 'é''' , 5--7"),
+            ("SELECT /*+ MAX_EXECUTION_TIME(:id) */ 1=:id", "SELECT /*+ MAX_EXECUTION_TIME(7) */ 1=7"),
             ("SELECT ':id", "SELECT ':id"),
         ] {
             assert_eq!(bind_json(sql, parameters).as_deref(), Ok(integer_part));

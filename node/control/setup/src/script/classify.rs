@@ -1,7 +1,7 @@
 //! Classifies a statement by how its completion can be recorded, and how its outcome can be determined after
 //! an interruption.
 
-use super::lexer::{Token, TokenKind};
+use super::splitter::{Token, TokenKind};
 use super::{contains, starts_with};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

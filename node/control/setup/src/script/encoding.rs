@@ -3,7 +3,10 @@
 use std::fmt::Write;
 
 use super::ParseError;
-use super::lexer::Lexer;
+use super::splitter::Splitter;
+
+/// The server is not known yet, so the comments of every supported version count as statements.
+const LATEST_SERVER_VERSION: u32 = 80_499;
 
 const OTHER_FORMATS: [(&[u8], &str); 3] = [
     (b"\x1f\x8b", "the file is compressed with gzip: decompress it"),
@@ -29,8 +32,8 @@ pub fn decode_script(bytes: Vec<u8>) -> Result<String, ParseError> {
         masked.extend(chunk.invalid().iter().map(|_| '?'));
     }
     let (mut text, mut copied) = (String::new(), 0);
-    let mut lexer = Lexer::new(masked.trim_start_matches('\u{feff}'));
-    while let Some(statement) = lexer.next_statement()? {
+    let mut splitter = Splitter::new(masked.trim_start_matches('\u{feff}'), LATEST_SERVER_VERSION);
+    while let Some(statement) = splitter.next_statement()? {
         for token in statement.tokens {
             let start = token.text.as_ptr().addr() - masked.as_ptr().addr();
             let original = &bytes[start..start + token.text.len()];

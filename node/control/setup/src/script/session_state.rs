@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::classify::{qualified_name, skip_if_not_exists};
-use super::lexer::{Token, TokenKind};
+use super::splitter::{Token, TokenKind};
 use super::{Statement, StatementKind, starts_with};
 
 const SCOPES: &[&str] = &["SESSION", "LOCAL", "GLOBAL", "PERSIST", "PERSIST_ONLY"];

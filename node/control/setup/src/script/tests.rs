@@ -1,5 +1,9 @@
 use super::*;
 
+fn parse(script: &str) -> Result<Vec<Statement<'_>>, ParseError> {
+    super::parse(script, 80_039)
+}
+
 fn split(script: &str) -> Vec<(usize, &str)> {
     parse(script).unwrap().iter().map(|statement| (statement.line, statement.text)).collect()
 }
@@ -33,6 +37,14 @@ fn executable_comments_of_a_dump_are_statements() {
     let script = format!("/*!999999\\- sandbox */\n/*!40101 SET NAMES utf8 */;\nDELIMITER ;;\n{trigger};;");
     assert_eq!(split(&script), [(2, "/*!40101 SET NAMES utf8 */"), (4, trigger)]);
     assert_eq!(kind(&script), StatementKind::Ddl(DdlRecovery::Compare("SHOW CREATE TRIGGER t".to_owned())));
+}
+
+#[test]
+fn comments_of_the_servers_version_are_part_of_the_script() {
+    let script = "/*!80400 DO 1 */; DO 2 /*!80400 , 3 */;";
+    let texts = |version| super::parse(script, version).unwrap().iter().map(|it| it.text).collect::<Vec<_>>();
+    assert_eq!(texts(80_039), ["DO 2"]);
+    assert_eq!(texts(80_407), ["/*!80400 DO 1 */", "DO 2 /*!80400 , 3 */"]);
 }
 
 #[test]

@@ -7,8 +7,11 @@
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
+use node_sql_lexer::{Lexeme, LexemeKind, Lexer};
+use node_sql_parser::lexer::dialect;
 use node_sql_types::keywords::{FUNCTION_TOKENS, keywords};
 use node_sql_types::literals::upper_hex;
+use node_sql_types::sql_mode::SqlMode;
 use ring::digest::SHA256;
 
 /// Maximum length of the digest text (`max_digest_length`).
@@ -193,55 +196,9 @@ impl DigestBuilder {
     }
 }
 
-fn is_word_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
-}
-
-/// Returns the end offset of the quoted string that begins at `start`.
-fn end_of_quoted(bytes: &[u8], start: usize, escapes: bool) -> usize {
-    let quote = bytes[start];
-    let mut at = start + 1;
-    while let Some(found) = bytes.get(at..).and_then(|rest| memchr::memchr2(quote, b'\\', rest)) {
-        at += found + 1;
-        if bytes[at - 1] == b'\\' && quote != b'`' {
-            at += usize::from(escapes);
-        } else if bytes[at - 1] == quote {
-            if bytes.get(at) != Some(&quote) {
-                return at;
-            }
-            at += 1;
-        }
-    }
-    bytes.len()
-}
-
-/// Returns the offset of the next byte that is not whitespace or part of a comment.
-fn skip_whitespace_and_comments(bytes: &[u8], mut at: usize, executable: &mut bool) -> usize {
-    let end_of = |end: &[u8], from: usize| {
-        memchr::memmem::find(bytes.get(from..).unwrap_or_default(), end)
-            .map_or(bytes.len(), |found| from + found + end.len())
-    };
-    loop {
-        match bytes.get(at..).unwrap_or_default() {
-            [blank, ..] if blank.is_ascii_whitespace() || *blank == 0x0b => at += 1,
-            [b'#', ..] | [b'-', b'-', b' ' | b'\t' | b'\n', ..] => at = end_of(b"\n", at),
-            [b'/', b'*', b'!', rest @ ..] => {
-                at += 3 + rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-                *executable = true;
-            }
-            [b'*', b'/', ..] if *executable => {
-                *executable = false;
-                at += 2;
-            }
-            [b'/', b'*', ..] => at = end_of(b"*/", at + 2),
-            _ => return at,
-        }
-    }
-}
-
 /// Computes the digest of a syntactically valid statement.
-pub fn digest(sql: &str, ansi_quotes: bool) -> Digest {
-    let mut text = normalize(sql, ansi_quotes);
+pub fn digest(sql: &str, mode: SqlMode) -> Digest {
+    let mut text = normalize(sql, mode);
     if text.len() > MAX_DIGEST_TEXT_BYTES {
         text.truncate(text.floor_char_boundary(MAX_DIGEST_TEXT_BYTES));
         text.push_str(" ...");
@@ -250,80 +207,51 @@ pub fn digest(sql: &str, ansi_quotes: bool) -> Digest {
     Digest { text, hash }
 }
 
-fn normalize(sql: &str, ansi_quotes: bool) -> String {
-    let bytes = sql.as_bytes();
-    let (mut out, mut at, mut executable) = (DigestBuilder::default(), 0, false);
+fn normalize(sql: &str, mode: SqlMode) -> String {
+    let mut out = DigestBuilder::default();
     // The previous keyword, in uppercase.
     let mut before = String::new();
-    loop {
-        at = skip_whitespace_and_comments(bytes, at, &mut executable);
-        let Some(&byte) = bytes.get(at) else { break };
+    for Lexeme { kind, start, end } in Lexer::new(sql, dialect(mode)) {
         // Stop early, because long text is truncated anyway.
         if out.text.len() > 2 * MAX_DIGEST_TEXT_BYTES {
             break;
         }
-        let start = at;
-        let mut word = String::new();
-        match byte {
-            b';' => break,
-            b'`' | b'"' if byte == b'`' || ansi_quotes => {
-                at = end_of_quoted(bytes, at, false);
-                push_identifier(&mut out, &sql[start + 1..at.max(start + 2) - 1].replace("``", "`"));
+        let (written, mut word) = (&sql[start..end], String::new());
+        match kind {
+            LexemeKind::Operator(";") => break,
+            LexemeKind::Word => word = push_word(&mut out, written, sql[end..].starts_with('('), &before),
+            LexemeKind::QuotedName => push_identifier(&mut out, &sql[start + 1..end - 1].replace("``", "`")),
+            LexemeKind::String
+            | LexemeKind::RadixString(_)
+            | LexemeKind::Parameter
+            | LexemeKind::UnclosedQuote => out.push_literal(false),
+            LexemeKind::Integer | LexemeKind::Decimal | LexemeKind::Float | LexemeKind::RadixNumber(_) => {
+                out.push_literal(true)
             }
-            b'\'' | b'"' => {
-                at = end_of_quoted(bytes, at, true);
-                out.push_literal(false);
-            }
-            b'?' => {
-                at += 1;
-                out.push_literal(false);
-            }
-            b'@' if bytes.get(at + 1) == Some(&b'@') => {
-                at += 2;
-                out.push_without_space("@@");
-            }
-            b'@' => {
-                at += 1;
+            LexemeKind::SystemVariablePrefix => out.push_without_space("@@"),
+            LexemeKind::UserVariable => {
                 out.push_without_space("@");
-                at = match bytes.get(at) {
-                    Some(b'`' | b'"' | b'\'') => end_of_quoted(bytes, at, true),
-                    _ => end_of_word(bytes, at, b"."),
-                };
                 out.push_literal(false);
             }
-            b'0'..=b'9' => at = scan_number(&mut out, sql, at),
-            // After an identifier, the dot is a qualifier rather than the start of a number.
-            b'.' if bytes.get(at + 1).is_some_and(u8::is_ascii_digit)
-                && !at
-                    .checked_sub(1)
-                    .is_some_and(|before| is_word_byte(bytes[before]) || bytes[before] == b'`') =>
-            {
-                at = scan_number(&mut out, sql, at);
-            }
-            b'x' | b'X' | b'b' | b'B' | b'n' | b'N' if bytes.get(at + 1) == Some(&b'\'') => {
-                at = end_of_quoted(bytes, at + 1, true);
-                out.push_literal(false);
-            }
-            byte if is_word_byte(byte) => {
-                at = end_of_word(bytes, at, b"");
-                word = push_word(&mut out, &sql[start..at], bytes.get(at) == Some(&b'('), &before);
-            }
-            _ => {
-                at = scan_operator(&mut out, sql, at);
-                if byte == b'.' {
+            LexemeKind::Operator(operator) => {
+                push_operator(&mut out, operator);
+                if operator == "." {
                     word.push('.');
                 }
             }
+            LexemeKind::Invalid => out.push(DigestToken::Other, written),
+            LexemeKind::NationalPrefix
+            | LexemeKind::IncompleteNumber
+            | LexemeKind::ExecutableCommentStart(_)
+            | LexemeKind::ExecutableCommentEnd
+            | LexemeKind::SkippedComment
+            | LexemeKind::Hint
+            | LexemeKind::UnclosedComment => continue,
         }
         before = word;
     }
     out.text.truncate(out.text.trim_end().len());
     out.text
-}
-
-fn end_of_word(bytes: &[u8], from: usize, also: &[u8]) -> usize {
-    let rest = bytes.get(from..).unwrap_or_default();
-    from + rest.iter().take_while(|byte| is_word_byte(**byte) || also.contains(byte)).count()
 }
 
 fn push_identifier(out: &mut DigestBuilder, identifier: &str) {
@@ -355,44 +283,7 @@ fn push_word(out: &mut DigestBuilder, word: &str, calls: bool, before: &str) -> 
     upper
 }
 
-/// Appends a number, or an identifier that starts with digits, to the digest text. Returns the offset in
-/// `sql` at which it ends.
-fn scan_number(out: &mut DigestBuilder, sql: &str, start: usize) -> usize {
-    let bytes = sql.as_bytes();
-    let digits = |from: usize| from + bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let integer_end = digits(start);
-    let mut end = integer_end;
-    if bytes.get(end) == Some(&b'.') {
-        end = digits(end + 1);
-    }
-    if let Some(b'e' | b'E') = bytes.get(end) {
-        let sign_len = usize::from(matches!(bytes.get(end + 1), Some(b'+' | b'-')));
-        if bytes.get(end + 1 + sign_len).is_some_and(u8::is_ascii_digit) {
-            end = digits(end + 1 + sign_len);
-        }
-    }
-    let word = end_of_word(bytes, start, b"");
-    if word > end {
-        let radix = matches!(bytes.get(start + 1), Some(b'x' | b'b')) && bytes[start] == b'0';
-        if radix {
-            out.push_literal(true)
-        } else {
-            push_identifier(out, &sql[start..word])
-        }
-        return word;
-    }
-    out.push_literal(true);
-    end
-}
-
-/// Appends an operator or punctuation mark to the digest text. Returns the offset in `sql` at which it ends.
-fn scan_operator(out: &mut DigestBuilder, sql: &str, start: usize) -> usize {
-    const MULTI_CHAR_OPERATORS: &[&str] =
-        &["<=>", "->>", "<<", ">>", "<=", ">=", "<>", "!=", ":=", "||", "&&", "->"];
-    let rest = &sql[start..];
-    let found = MULTI_CHAR_OPERATORS.iter().find(|long| rest.starts_with(**long)).copied();
-    let length = rest.chars().next().map_or(1, char::len_utf8);
-    let operator = found.unwrap_or(&rest[..length]);
+fn push_operator(out: &mut DigestBuilder, operator: &str) {
     match operator {
         "(" => out.push(DigestToken::OpenParen, operator),
         ")" => out.push_close_paren(),
@@ -404,7 +295,6 @@ fn scan_operator(out: &mut DigestBuilder, sql: &str, start: usize) -> usize {
         }
         _ => out.push(DigestToken::Other, operator),
     }
-    start + operator.len()
 }
 
 #[cfg(test)]
@@ -456,10 +346,11 @@ mod tests {
                 "select distinct min(a), f(1,2), now(), database(), count(*) from t where 1 <> 2",
                 "SELECT DISTINCTROW MIN ( `a` ) , `f` (...) , NOW ( ) , SCHEMA ( ) , COUNT ( * ) FROM `t` WHERE ? != ?",
             ),
+            ("select 1 /*!80400 , a */ /*!80000 , b */", "SELECT ? , `b`"),
             ("select case when 1 then 2 else -3 end", "SELECT CASE WHEN ? THEN ? ELSE - ? END"),
             ("select a from t where c like '%x' escape '|'", "SELECT `a` FROM `t` WHERE `c` LIKE ? ESCAPE ?"),
         ] {
-            assert_eq!(normalize(sql, false), digest, "{sql}");
+            assert_eq!(normalize(sql, SqlMode::default()), digest, "{sql}");
         }
     }
 
@@ -467,10 +358,10 @@ mod tests {
     fn digest_handles_malformed_and_long_statements() {
         for sql in ["'", "`", "@", "@'", "x'", "/*", "/*!", "1.", "\\", "é€😀", "select '\\", "0x", "_", "@@"]
         {
-            normalize(sql, false);
-            normalize(sql, true);
+            normalize(sql, SqlMode::default());
+            normalize(sql, SqlMode::ANSI_QUOTES);
         }
         let long = format!("SELECT {}", "a, ".repeat(10_000));
-        assert!(digest(&long, false).text.len() <= MAX_DIGEST_TEXT_BYTES + 4);
+        assert!(digest(&long, SqlMode::default()).text.len() <= MAX_DIGEST_TEXT_BYTES + 4);
     }
 }

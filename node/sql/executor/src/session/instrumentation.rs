@@ -8,7 +8,6 @@ use node_sql_catalog::plan::InstrumentationChange;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_parser::redaction::redact_passwords;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::sql_mode::SqlMode;
 
 use super::plan_cache::CachedPlan;
 use super::{Session, now_micros};
@@ -47,7 +46,7 @@ impl Session {
     }
 
     pub(super) fn statement_digest(&self, sql: &str) -> Digest {
-        digest(sql, self.context.session.lock().variables.sql_mode().contains(SqlMode::ANSI_QUOTES))
+        digest(sql, self.context.session.lock().variables.sql_mode())
     }
 
     /// Records the statement's event name and digest after planning, even if planning failed.
