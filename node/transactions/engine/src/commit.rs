@@ -107,8 +107,9 @@ impl EngineTxn {
         }
 
         let bases = match self.engine.config.mode {
-            ClusterMode::MultiMaster => base_heights(&proposal.writes),
-            ClusterMode::SingleMaster => Vec::new(),
+            ClusterMode::MultiMaster if saved.is_none() => base_heights(&proposal.writes),
+            // A transaction that can be proposed again looks for the winner itself.
+            ClusterMode::MultiMaster | ClusterMode::SingleMaster => Vec::new(),
         };
         match self.volume.commit(proposal) {
             Ok(_) => Ok(ControlFlow::Break(())),

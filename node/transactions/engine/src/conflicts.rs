@@ -1,13 +1,15 @@
 //! A log of recent write conflicts with other instances, for diagnostics: which key was affected and which
 //! writer won.
 //!
-//! If the storage nodes reject a commit before the winner has arrived, the winner is looked up on demand.
+//! If the storage nodes reject a commit before the winner has arrived, the conflict is logged when it arrives. A
+//! conflict whose winner is never found is only counted.
 //!
 //! Only the transactions of clients and scheduled events are logged and counted. The server retries its own, such as
 //! those with which several writers store the cluster's settings when they start, and no application sees them fail.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use node_core::cache::{CacheLookup, ReadView};
 use node_core::ids::{Height, Key, WriterSlot};
@@ -22,9 +24,11 @@ use node_store_api::row_store::{ConflictKind, StoreError, WriteConflict};
 use super::txn::EngineTxn;
 use super::{Engine, is_catalog_key};
 
-/// Number of conflicts kept. Each has at most `KEYS_MAX` keys.
+/// Number of conflicts kept, and of rejected statements that wait for their winner with at most `KEYS_MAX` keys each.
 const CONFLICTS_MAX: usize = 100;
 const KEYS_MAX: usize = 16;
+/// A commit that arrives later than this after a rejection is not taken for its cause.
+const WINNER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The keys that a transaction wrote, each with the version number that it replaced.
 pub(super) type BaseVersionNumbers = Vec<(Key, Height)>;
@@ -44,18 +48,36 @@ impl ConflictCause {
     }
 }
 
+/// A statement that the storage nodes have rejected, and whose winner has not arrived.
 #[derive(Debug)]
-struct ConflictEntry {
-    conflict: WriteConflict,
-    /// The keys among which to look for the winner's write, if the winner is unknown.
+struct Rejection {
+    at: Instant,
+    connection: u64,
+    /// The keys among which to look for the winner's write.
     candidates: BaseVersionNumbers,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ConflictLog {
-    entries: Mutex<VecDeque<ConflictEntry>>,
+    entries: Mutex<VecDeque<WriteConflict>>,
+    rejections: Mutex<VecDeque<Rejection>>,
     /// Also counts the conflicts that have no entry, because their cause is unknown or is a hidden row.
     total: AtomicU64,
+}
+
+impl ConflictLog {
+    /// Logs a conflict and returns its number.
+    fn add(&self, cause: ConflictCause, connection: u64, single_statement: bool) -> u64 {
+        let mut entries = self.entries.lock();
+        let number = entries.back().map_or(0, |last| last.number) + 1;
+        if entries.len() == CONFLICTS_MAX {
+            entries.pop_front();
+        }
+        let ConflictCause { kind, key, winner } = cause;
+        let (at, winner) = (runtime::system_time(), winner.map(|writer_slot| writer_slot.0));
+        entries.push_back(WriteConflict { number, at, connection, single_statement, kind, key, winner });
+        number
+    }
 }
 
 /// Returns the written keys and the version numbers that they replace, to be logged if the transaction loses
@@ -93,40 +115,32 @@ impl EngineTxn {
         // Sessions retry their own changes of the catalog.
         let is_shown = !is_internal_key(&cause.key)
             && (cause.kind != ConflictKind::Definition || self.write_set.get(&cause.key).is_none());
-        let number = if is_shown { self.log_conflict(cause, Vec::new()) } else { None };
+        let number = (is_shown && !self.is_internal()).then(|| {
+            self.engine.conflicts.add(cause, self.options.connection, self.options.single_statement)
+        });
         self.request_turn();
         self.abort(StoreError::Conflict { detail, number })
     }
 
-    /// Rolls back a transaction that the storage nodes have rejected. One of `bases` is probably the cause.
-    pub(super) fn lose_vote(&mut self, detail: String, mut bases: BaseVersionNumbers) -> StoreError {
-        bases.retain(|(key, _)| !is_catalog_key(key) && !is_internal_key(key));
-        let cause = bases.first().map(|(key, _)| ConflictCause::new(ConflictKind::Row, key, None));
-        let number = cause.and_then(|cause| self.log_conflict(cause, bases));
+    /// Rolls back a transaction that the storage nodes have rejected. A single statement has not waited for the winner,
+    /// so its conflict is logged if another instance turns out to have replaced one of the `candidates`.
+    pub(super) fn lose_vote(&mut self, detail: String, mut candidates: BaseVersionNumbers) -> StoreError {
+        candidates.retain(|(key, _)| !is_catalog_key(key) && !is_internal_key(key));
+        if self.options.single_statement && !self.is_internal() && !candidates.is_empty() {
+            let mut rejections = self.engine.conflicts.rejections.lock();
+            if rejections.len() == CONFLICTS_MAX {
+                rejections.pop_front();
+            }
+            rejections.push_back(Rejection {
+                at: runtime::now(),
+                connection: self.options.connection,
+                candidates,
+            });
+            drop(rejections);
+            self.engine.find_winners();
+        }
         self.request_turn();
-        self.abort(StoreError::Conflict { detail, number })
-    }
-
-    fn log_conflict(&self, cause: ConflictCause, candidates: BaseVersionNumbers) -> Option<u64> {
-        if self.is_internal() {
-            return None;
-        }
-        let mut entries = self.engine.conflicts.entries.lock();
-        let number = entries.back().map_or(0, |last| last.conflict.number) + 1;
-        if entries.len() == CONFLICTS_MAX {
-            entries.pop_front();
-        }
-        let conflict = WriteConflict {
-            number,
-            at: runtime::system_time(),
-            connection: self.options.connection,
-            single_statement: self.options.single_statement,
-            kind: cause.kind,
-            key: cause.key,
-            winner: cause.winner.map(|writer_slot| writer_slot.0),
-        };
-        entries.push_back(ConflictEntry { conflict, candidates });
-        Some(number)
+        self.abort(StoreError::conflict(detail))
     }
 }
 
@@ -138,21 +152,38 @@ impl Engine {
 
     /// Returns the recent conflicts with a number above `after`.
     pub fn conflicts(&self, after: u64) -> Vec<WriteConflict> {
-        let mut entries = self.conflicts.entries.lock();
+        self.conflicts.entries.lock().iter().filter(|conflict| conflict.number > after).cloned().collect()
+    }
+
+    /// Logs the rejected statements whose winner is in the cache. Call this after applying commits.
+    pub(super) fn find_winners(&self) {
+        let mut rejections = self.conflicts.rejections.lock();
+        if rejections.is_empty() {
+            return;
+        }
         let cache = self.cache.read();
-        let overwritten = |(key, height): &(Key, Height)| match cache.get(key, ReadView::Newest) {
+        let newer_version = |(key, height): &(Key, Height)| match cache.get(key, ReadView::Newest) {
             CacheLookup::Hit(Some(now)) if now.ver.height > *height => {
-                Some((key.clone(), Some(self.other_writer(now.ver.txn)?.0)))
+                Some((key.clone(), self.other_writer(now.ver.txn)))
             }
             _ => None,
         };
-        let resolved = |ConflictEntry { conflict, candidates }: &mut ConflictEntry| {
-            if let Some(found) = candidates.iter().find_map(overwritten) {
-                (conflict.key, conflict.winner) = found;
-                candidates.clear();
+        rejections.retain(|rejection| {
+            if runtime::elapsed(rejection.at) > WINNER_TIMEOUT {
+                return false;
             }
-            conflict.clone()
-        };
-        entries.iter_mut().filter(|entry| entry.conflict.number > after).map(resolved).collect()
+            let Some((key, winner)) = rejection.candidates.iter().find_map(newer_version) else {
+                return true;
+            };
+            // If this instance has written the row since, the statement had lost for another reason.
+            if winner.is_some() {
+                self.conflicts.add(
+                    ConflictCause::new(ConflictKind::Row, &key, winner),
+                    rejection.connection,
+                    true,
+                );
+            }
+            false
+        });
     }
 }

@@ -223,6 +223,7 @@ impl Engine {
         for batch in items.chunks(APPLY_BATCH_TXNS) {
             self.apply_batch(batch);
         }
+        self.find_winners();
     }
 
     /// Returns a counter that increases with every catalog change. A caller whose snapshot already shows a

@@ -117,12 +117,12 @@ impl EngineTxn {
         deps: &VersionVector,
     ) -> Result<bool, StoreError> {
         self.write_set = saved.write_set;
+        self.ensure_no_conflict()?;
         let rejected = *self.parents.first_rejection.get_or_insert_with(runtime::now);
         if runtime::elapsed(rejected) >= self.options.lock_wait || self.options.killed.load(Ordering::Relaxed)
         {
             return Ok(false);
         }
-        self.ensure_no_conflict()?;
         // The commit that caused the rejection may not have reached this instance yet.
         if self.parents.updates == saved.parent_updates && self.volume.barrier(&self.options.killed).is_ok() {
             self.ensure_no_conflict()?;

@@ -62,6 +62,32 @@ fn only_the_conflicts_of_clients_are_listed_and_counted() {
 }
 
 #[test]
+fn rejected_commit_is_listed_only_with_the_key_that_another_instance_wrote() {
+    let key = |row: u8| Key::from(vec![0, 0, 0, 1, 0, 1, row]);
+    for (single_statement, is_overwritten) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (a, b) = pair();
+        let mut txn =
+            b.begin_with(|options| (options.connection, options.single_statement) = (7, single_statement));
+        for row in [1, 2] {
+            txn.put(key(row), Bytes::from_static(b"mine")).expect("it is free");
+        }
+        match is_overwritten {
+            true => a.put(&key(2), "theirs"),
+            false => b.link.blocked_proposals.store(1, std::sync::atomic::Ordering::SeqCst),
+        }
+        assert!(is_conflict(txn.commit()));
+        b.link.deliver();
+        // The retry succeeds, so a later change of its row is not the cause.
+        b.put(&key(1), "mine");
+        a.link.deliver();
+        a.put(&key(1), "later");
+        b.link.deliver();
+        let listed: Vec<Key> = b.engine.conflicts(0).into_iter().map(|conflict| conflict.key).collect();
+        assert_eq!((listed, b.engine.conflict_count()), (Vec::from_iter(is_overwritten.then(|| key(2))), 1));
+    }
+}
+
+#[test]
 fn remote_commit_dooms_transactions_that_wrote_or_locked_the_row() {
     let (a, b) = pair();
     a.put(&key(1), "old");
