@@ -25,11 +25,12 @@ use node_core::ids::{
     BulkPayloadId, Epoch, Height, Key, KeyVersion, Seq, StreamPosition, TxnId, TxnOutcome, TxnStreamId,
     VersionVector, WriterSlot,
 };
+use node_core::parent_checks::is_parent_check;
 use node_core::purge::is_purge_floor_version;
 use node_core::quorum::ClusterMode;
 use node_core::read_ranges::ReadRanges;
 use node_core::storable;
-use node_core::txn::{SharedTxn, Write};
+use node_core::txn::{ReadCheck, SharedTxn, Write};
 use node_core::wire::{ChangeFeedItem, InstanceMessage, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
@@ -42,6 +43,8 @@ pub struct SimReport {
     pub committed: u64,
     /// Transactions that failed because of a conflict.
     pub conflicts: u64,
+    /// Proposals that the volume rejected, including those that their transactions repeated.
+    pub rejected: u64,
     pub deadlocks: u64,
     /// Transactions rejected because the instance was not the writer.
     pub read_only: u64,
@@ -393,7 +396,12 @@ impl Oracle {
     pub(crate) fn check_proposed_bases(&self, Proposal { writes, checks, deps, .. }: &Proposal) {
         let writes = writes.iter().map(|write| (&write.key, write.base));
         for (key, base) in writes.chain(checks.iter().map(|check| (&check.key, check.base))) {
-            let Some((newest, Some(_))) = self.visible_version(key, deps) else { continue };
+            let visible = self.visible_version(key, deps);
+            if is_parent_check(base) {
+                assert!(matches!(visible, Some((_, Some(_)))), "the parent {key:?} does not exist at {deps}");
+                continue;
+            }
+            let Some((newest, Some(_))) = visible else { continue };
             assert_eq!(base, Some(newest), "the base of {key:?} is not the newest version at {deps}");
         }
     }
@@ -436,18 +444,23 @@ impl Oracle {
     /// Asserts that no row was deleted while a transaction that the deletion had not seen referenced it.
     pub(crate) fn check_no_orphan_rows(&self, rows: &BTreeMap<Key, RowVersion>) {
         let writes = |txn: &SharedTxn, key: &Key| txn.writes.iter().any(|write| write.key == *key);
-        let mut checked: BTreeMap<&Key, Vec<(TxnId, Height)>> = BTreeMap::new();
+        let mut checked: BTreeMap<&Key, Vec<(&SharedTxn, &ReadCheck)>> = BTreeMap::new();
         for txn in self.committed() {
             for check in txn.checks.iter().filter(|check| !writes(txn, &check.key)) {
-                checked.entry(&check.key).or_default().push((txn.id, check.height()));
+                checked.entry(&check.key).or_default().push((txn, check));
             }
         }
         for txn in self.committed() {
             for write in &txn.writes {
                 let sealed = txn.checks.iter().any(|check| check.key == write.key);
                 let mut children = checked.get(&write.key).into_iter().flatten();
+                let is_older = |child: &SharedTxn, check: &ReadCheck| match is_parent_check(check.base) {
+                    true => !child.deps.sees(txn.id),
+                    false => check.height() < write.height(),
+                };
                 let orphan = children
-                    .find(|(child, height)| sealed && *height < write.height() && !txn.deps.sees(*child));
+                    .find(|(child, check)| sealed && is_older(child, check) && !txn.deps.sees(child.id))
+                    .map(|(child, _)| child.id);
                 assert!(orphan.is_none(), "{} has deleted {:?} and not seen {orphan:?}", txn.id, write.key);
             }
         }
@@ -530,6 +543,7 @@ impl std::ops::AddAssign for SimReport {
         self.purged += other.purged;
         self.increments += other.increments;
         self.merged += other.merged;
+        self.rejected += other.rejected;
         self.relayed += other.relayed;
         self.messages += other.messages;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);

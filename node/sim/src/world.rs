@@ -64,6 +64,8 @@ pub struct SimConfig {
     pub hot_rows: bool,
     /// Each instance has its own rows, between those of the others. Without faults, no transaction may lose a conflict.
     pub disjoint_keys: bool,
+    /// With `disjoint_keys`, each instance inserts the children of the rows that the next instance updates.
+    pub shared_parents: bool,
     /// Clients also increment counters under row locks, XA, named locks and table locks.
     pub counters: bool,
     /// Writes are logged, and every instance reads the binary log.
@@ -99,6 +101,7 @@ impl SimConfig {
             round_sharing: RoundSharing::UnderLoad,
             hot_rows: false,
             disjoint_keys: false,
+            shared_parents: false,
             counters: false,
             binary_log: false,
             cluster_row_locks: false,
@@ -249,6 +252,7 @@ impl Simulation {
         if setup.disjoint_keys {
             workload.divide_rows_among(setup.instances as u64);
         }
+        workload.shared_parents = setup.shared_parents;
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
         workload.range_reads = setup.range_reads;

@@ -354,6 +354,34 @@ fn check_children_beside_parent_updates(writers: &mut [Conn; 3]) {
     assert_eq!(query_text(&mut writers[2], totals), format!("{count} {}", 2 * count));
 }
 
+/// The children, and every second update, exceed the size above which a transaction is uploaded before its vote.
+fn check_large_insert_beside_parent_updates(writers: &mut [Conn; 3]) {
+    let [a, b, _] = writers;
+    run(a, "CREATE TABLE product (id INT PRIMARY KEY, stock INT, notes TEXT)");
+    run(
+        a,
+        "CREATE TABLE review (id SERIAL, product INT, body TEXT, FOREIGN KEY (product) REFERENCES product (id))",
+    );
+    let products: Vec<String> = (1..=50).map(|id| format!("({id}, 0, REPEAT('x', 6000))")).collect();
+    run(a, &format!("INSERT INTO product VALUES {}", products.join(", ")));
+    let insert = "BEGIN; INSERT INTO review (product, body) SELECT id, notes FROM product";
+    // At READ COMMITTED, the SELECT does not lock the parents' columns.
+    run(a, "SET transaction_isolation = 'READ-COMMITTED', innodb_lock_wait_timeout = 1");
+    std::thread::scope(|scope| {
+        let inserts = scope.spawn(|| (0..5).for_each(|_| run_each(a, &format!("{insert}; COMMIT"))));
+        while !inserts.is_finished() {
+            run_each(b, "UPDATE product SET stock = stock + 1; UPDATE product SET stock = 0 WHERE id = 1");
+        }
+    });
+    assert_eq!(query_value(b, "SELECT COUNT(*) FROM review"), 250);
+
+    run(b, "DELETE FROM review");
+    run_each(a, insert);
+    run_each(b, "BEGIN; UPDATE product SET stock = stock + 1; DELETE FROM product WHERE id = 7; COMMIT");
+    assert_eq!(error_code(&a.query_drop("COMMIT")), Some(1213));
+    run(a, "SET transaction_isolation = DEFAULT, innodb_lock_wait_timeout = DEFAULT");
+}
+
 #[test]
 fn assumptions_of_single_server_applications_hold_on_several_writers() {
     let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
@@ -361,6 +389,7 @@ fn assumptions_of_single_server_applications_hold_on_several_writers() {
     let [a, b, _] = &mut writers;
     check_plain_reads_of_a_doomed_transaction(a, b);
     check_children_beside_parent_updates(&mut writers);
+    check_large_insert_beside_parent_updates(&mut writers);
     check_consecutive_ids(&cluster, &mut writers);
 }
 

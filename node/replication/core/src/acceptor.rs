@@ -18,6 +18,7 @@
 //! - A transaction that both writes and checks a key *seals* it, for example when it deletes a row that
 //!   others may reference. It is rejected if a transaction that it has not seen has checked any version of
 //!   the key, and no ballot accepts both.
+//! - A parent check conflicts only with a deletion or a seal ([`crate::parent_checks`]).
 //! - A read range acts as a read check on every key in it ([`crate::read_ranges`]).
 //! - A fast vote never accepts a transaction that has not seen everything the row store may have purged
 //!   ([`crate::purge`]).
@@ -45,7 +46,7 @@ pub use state::{AcceptorCheckpoint, LogRecord};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use conflict_detection::{KeyAccessIndex, find_write, upsert_txn};
+use conflict_detection::{BaseScope, KeyAccessIndex, find_write, upsert_txn};
 
 pub(crate) use fences::{is_aborted_by_closure, is_plausible_closure, opened_stream};
 use state::TxnState;
@@ -451,7 +452,7 @@ impl Acceptor {
         if !self.is_multi_master() {
             return Vote::Accept;
         }
-        if self.has_stale_base_version(txn, false, rows)
+        if self.has_stale_base_version(txn, BaseScope::All, rows) && !self.has_only_parent_updates(txn, rows)
             || self.violates_seal(txn, rows)
             || self.has_stale_range(txn, rows)
         {
@@ -495,13 +496,11 @@ impl Acceptor {
         newer.chain(rows.latest_version(key, known)).max_by_key(|version| version.height)
     }
 
-    /// Returns whether a newer version has been committed for a key that the transaction writes or, unless
-    /// `writes_only` is set, checks.
-    fn has_stale_base_version(&self, txn: &Txn, writes_only: bool, rows: &mut dyn AcceptorRowReader) -> bool {
-        let by = |key: &Key, version: KeyVersion| {
-            conflict_detection::is_newer_than_base(txn, writes_only, key, version)
-        };
-        let overtaken_by = |other: &SharedTxn| conflict_detection::is_invalidated_by(txn, writes_only, other);
+    /// Returns whether a newer version has been committed for a key that the transaction accesses within the scope.
+    fn has_stale_base_version(&self, txn: &Txn, scope: BaseScope, rows: &mut dyn AcceptorRowReader) -> bool {
+        let by =
+            |key: &Key, version: KeyVersion| conflict_detection::is_newer_than_base(txn, scope, key, version);
+        let overtaken_by = |other: &SharedTxn| conflict_detection::is_invalidated_by(txn, scope, other);
         if self.newer_large.iter().any(overtaken_by) {
             return true;
         }
@@ -513,7 +512,11 @@ impl Acceptor {
                 || recent.iter().any(overtaken_by);
         }
         let writes = txn.writes.iter().map(|write| &write.key);
-        let checks = txn.checks.iter().map(|check| &check.key).filter(|key| !writes_only && !is_bound(key));
+        let checks = txn
+            .checks
+            .iter()
+            .map(|check| &check.key)
+            .filter(|key| scope != BaseScope::Writes && !is_bound(key));
         writes.chain(checks).any(|key| {
             let newer = self.newer_versions.get(key).copied();
             newer.into_iter().chain(rows.latest_version(key, &txn.deps)).any(|version| by(key, version))

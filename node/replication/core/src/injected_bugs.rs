@@ -61,6 +61,8 @@ pub enum InjectedBug {
     /// A storage node accepts a transaction that seals a key (for example, deletes a referenced row) without
     /// looking for other transactions' read checks of that key.
     SealIgnored,
+    /// A storage node accepts a parent check without looking for a committed deletion or seal of its key.
+    ParentRemovalIgnored,
     /// A storage node accepts a transaction without looking for committed writes in its read ranges.
     RangeIgnoresCommits,
     /// A storage node does not compare read ranges with the writes of undecided transactions.

@@ -57,6 +57,7 @@ pub mod liveness;
 pub mod locked_keys;
 pub mod locks;
 pub mod membership;
+pub mod parent_checks;
 pub mod purge;
 pub mod quorum;
 mod read_index;

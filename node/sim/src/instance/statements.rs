@@ -126,7 +126,11 @@ impl ScriptRunner<'_> {
                 log_change(&mut self.txn, RowEvent::WriteParent(row))?;
             }
             WorkloadOp::InsertChild(row, number) => {
-                if self.txn.lock_parent(&padding_row_key(row))? {
+                let parent = padding_row_key(row);
+                // The lock on a missing parent would conflict with its insert.
+                let is_skipped = with_host(|_, context| context.oracle.workload.shared_parents)
+                    && self.txn.get(&parent, ReadMode::Latest)?.is_none();
+                if !is_skipped && self.txn.lock_parent(&parent)? {
                     self.txn.put(child_key(row, number), Bytes::from_static(b"child"))?;
                     log_change(&mut self.txn, RowEvent::WriteChild(row, number))?;
                 }

@@ -78,6 +78,8 @@ pub(crate) struct Workload {
     pub(crate) hot_rows: bool,
     /// If set, the rows are divided among this many instances by the remainder of their numbers.
     pub(crate) row_owners: Option<u64>,
+    /// Whether the children of an instance's padding rows belong to another instance. No row is then deleted.
+    pub(crate) shared_parents: bool,
     /// Whether further clients increment counters under locks (`super::counters`).
     pub(crate) counters: bool,
     /// Whether some transactions change the table of [`super::unique_rows`].
@@ -129,6 +131,7 @@ impl Workload {
             range_reads: false,
             hot_rows: false,
             row_owners: None,
+            shared_parents: false,
             counters: false,
             unique_rows: false,
             binary_log: false,
@@ -167,6 +170,14 @@ impl Workload {
             | WorkloadOp::DeletePadding(row) = op
             {
                 *row = *row - *row % owners + instance;
+            }
+            if let (true, WorkloadOp::InsertChild(row, _) | WorkloadOp::DeletePadding(row)) =
+                (self.shared_parents, &*op)
+            {
+                *op = WorkloadOp::InsertChild(
+                    row - instance + (instance + 1) % owners,
+                    row / owners % CHILDREN,
+                );
             }
         }
         script

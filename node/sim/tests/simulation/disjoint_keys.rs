@@ -3,21 +3,37 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use node_core::injected_bugs::InjectedBug;
+use node_core::parent_checks;
 use node_core::quorum::ClusterMode;
 use node_sim::{SimBug, SimConfig, SimReport, Simulation};
 
 const SEEDS: u64 = 40;
 
-fn run(seed: u64, injected_bug: SimBug) -> SimReport {
-    let setup = SimConfig {
+fn config(seed: u64, injected_bug: SimBug) -> SimConfig {
+    SimConfig {
         disjoint_keys: true,
         injected_bug,
         // In every second run, all transactions are large.
         fragment_bytes: seed.is_multiple_of(2).then_some(200),
         duration_ms: 1_000,
         ..SimConfig::fault_free(6, 2 + seed as usize % 3, ClusterMode::MultiMaster)
+    }
+}
+
+fn run(seed: u64, injected_bug: SimBug) -> SimReport {
+    Simulation::new(seed, config(seed, injected_bug)).run()
+}
+
+#[test]
+fn updates_of_parents_reject_no_child_once_the_storage_nodes_have_parent_checks() {
+    let rejected = |seed, version| {
+        let setup = SimConfig { shared_parents: true, ..config(seed, SimBug::None) };
+        Simulation::with_wire_version(seed, setup, version).run().rejected
     };
-    Simulation::new(seed, setup).run()
+    for seed in 0..SEEDS {
+        assert_eq!(rejected(seed, parent_checks::MIN_WIRE_VERSION), 0, "seed {seed}");
+    }
+    assert!((0..SEEDS).any(|seed| rejected(seed, parent_checks::MIN_WIRE_VERSION - 1) > 0));
 }
 
 #[test]

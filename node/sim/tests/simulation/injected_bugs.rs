@@ -71,7 +71,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 30] = [
+const INJECTED_BUGS: [SimBug; 31] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -82,6 +82,7 @@ const INJECTED_BUGS: [SimBug; 30] = [
     SimBug::Core(InjectedBug::PayloadResentFromStart),
     SimBug::Core(InjectedBug::ReadersForgotten),
     SimBug::Core(InjectedBug::SealIgnored),
+    SimBug::Core(InjectedBug::ParentRemovalIgnored),
     SimBug::Core(InjectedBug::HeightsRestart),
     SimBug::Core(InjectedBug::FloorComparedByHeight),
     SimBug::Core(InjectedBug::TombstonePurgedEarly),

@@ -44,6 +44,7 @@ impl EngineTxn {
         let (mut writes, mut checks) = locked_keys::build_write_set(&self.locked, changes, loaded, mode);
         if self.engine.cache.read().is_purging() {
             purge::use_purge_floor_as_base(&mut writes, &mut checks, &deps);
+            self.use_parent_checks(&mut checks);
         }
         checks.extend(read_ranges);
         Proposal { ticket: 0, deps, writes, checks, bulk: None }

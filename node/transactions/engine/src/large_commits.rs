@@ -117,8 +117,11 @@ impl EngineTxn {
             self.engine.prefetch(self.read_context(), &mut batch.iter())?;
             for key in batch {
                 let newest = self.engine.read_point(self.read_context(), key, ReadView::Newest)?;
-                if let Some(RowVersion { ver, .. }) = newest.filter(|newest| !before.sees(newest.ver.txn)) {
-                    changes.push(LockedKeyChange { key: key.clone(), ver, is_update: false });
+                if let Some(RowVersion { ver, value }) = newest.filter(|newest| !before.sees(newest.ver.txn))
+                {
+                    // A parent row may have been deleted and inserted again. A child can follow that too, because its
+                    // commit then depends on the insert. A referenced secondary key has its own lock.
+                    changes.push(LockedKeyChange { key: key.clone(), ver, is_update: value.is_some() });
                 }
             }
         }

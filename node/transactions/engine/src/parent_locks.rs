@@ -1,9 +1,11 @@
 //! Locks on the parent rows of foreign keys in multi-master mode (`docs/rfcs/0009-foreign-keys.md`).
 //!
-//! A child row needs its parent to exist, but does not depend on the parent's other columns. The storage
-//! nodes know only read checks of exact versions. When another instance updates a parent row without deleting
-//! or sealing it, the child's transaction therefore moves its read check to the new version. If the storage
-//! nodes reject the commit because of such an update, the transaction is proposed again. The same holds for an
+//! A child row needs its parent to exist, but does not depend on the parent's other columns. When another instance
+//! updates a parent row, the child's transaction therefore moves its lock to the new version, and its proposal has
+//! a [parent check](node_core::parent_checks), which later updates do not invalidate.
+//!
+//! While a storage node runs an earlier release, the proposal checks the exact version instead. If the storage
+//! nodes reject the commit because of an update, the transaction is proposed again. The same holds for an
 //! update that the read checks of undecided children have blocked.
 //!
 //! A storage node also rejects a seal or a read range if it lacks the details of an unseen commit. Such a
@@ -15,6 +17,8 @@ use std::time::Instant;
 use foldhash::HashSet;
 use node_core::ids::{Height, Key, KeyVersion, StreamPosition, TxnId, VersionVector};
 use node_core::locks::LockMode;
+use node_core::parent_checks;
+use node_core::txn::ReadCheck;
 use node_locks::runtime;
 use node_store_api::row_store::{ReadMode, StoreError, StoreTxn};
 
@@ -92,6 +96,15 @@ impl EngineTxn {
             locked.base = Some(version);
             self.read_positions.advance(version.txn.writer_slot, version.txn.position());
             self.parents.updates += 1;
+        }
+    }
+
+    /// Turns the read checks of the rows that are locked only as parents into parent checks.
+    pub(super) fn use_parent_checks(&self, checks: &mut [ReadCheck]) {
+        if !self.parents.keys.is_empty() && self.volume.supports_parent_checks() {
+            for check in checks.iter_mut().filter(|check| self.parents.keys.contains(&check.key)) {
+                check.base = Some(parent_checks::base());
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The storage node's side of classic Paxos ballots, which decide a transaction that the fast vote has left
 //! undecided (RFC 1, sections 5 and 7).
 
+use super::conflict_detection::BaseScope;
 use super::{Acceptor, AcceptorAction, AcceptorRowReader, LogRecord, is_aborted_by_closure};
 use crate::ids::{Ballot, TxnId, TxnOutcome};
 use crate::txn::SharedTxn;
@@ -54,7 +55,7 @@ impl Acceptor {
             let Some(body) = &body else { return };
             if self.is_multi_master() {
                 self.mark_base_writers_committed(body, rows, out);
-                if self.has_stale_base_version(body, true, rows) {
+                if self.has_stale_base_version(body, BaseScope::Writes, rows) {
                     return out.push(AcceptorAction::Reply(Reply::StaleSlot(txn, ballot)));
                 }
                 let by = self.txn_bodies(self.write_intents.find_conflicts(body, true));

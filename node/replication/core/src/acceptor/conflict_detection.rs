@@ -6,14 +6,42 @@ use smallvec::SmallVec;
 
 use crate::ids::{Height, Key, KeyMap, KeyVersion, TxnId};
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::parent_checks::is_parent_check;
 use crate::purge::is_purge_floor_version;
 use crate::read_ranges::{ReadRanges, is_phantom_for};
 use crate::txn::{ReadCheck, SharedTxn, Txn, Write};
 
+/// The accesses of a transaction whose base versions must still be the newest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BaseScope {
+    Writes,
+    /// The writes and the read checks, except for parent checks.
+    Exact,
+    All,
+}
+
+impl BaseScope {
+    fn includes(self, access: KeyAccess) -> bool {
+        match self {
+            BaseScope::Writes => access.writes(),
+            BaseScope::Exact => access.kind != AccessKind::ParentCheck,
+            BaseScope::All => true,
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AccessKind {
+    Put,
+    Delete,
+    Check,
+    ParentCheck,
+}
+
 /// A transaction's write or read check of one key.
 #[derive(Clone, Copy)]
 struct KeyAccess {
-    writes: bool,
+    kind: AccessKind,
     /// The version number of the key that the transaction read or replaces.
     base: Height,
     /// Whether the base version is a placeholder for a key that may have been purged
@@ -22,19 +50,28 @@ struct KeyAccess {
 }
 
 impl KeyAccess {
-    fn new(writes: bool, base: Option<KeyVersion>) -> KeyAccess {
+    fn new(kind: AccessKind, base: Option<KeyVersion>) -> KeyAccess {
         let floor = is_purge_floor_version(base) && !is_injected(InjectedBug::FloorComparedByHeight);
-        KeyAccess { writes, base: base.map_or(Height(0), |base| base.height), floor }
+        KeyAccess { kind, base: base.map_or(Height(0), |base| base.height), floor }
+    }
+    fn writes(self) -> bool {
+        matches!(self.kind, AccessKind::Put | AccessKind::Delete)
     }
     /// Returns whether two claims on a key conflict: they are based on the same version, and at least one is
     /// a write. If either is based on the placeholder for a purged key, version numbers cannot be compared,
     /// so the bases count as equal unless one transaction has seen the other.
+    ///
+    /// A parent check does not conflict with a new value. If that write is a seal, [`breaks_seal`] finds it.
     fn conflicts_with(self, txn: &Txn, other_claim: KeyAccess, other: &Txn) -> bool {
         let rivals = match self.floor || other_claim.floor {
             true => !txn.deps.sees(other.id) && !other.deps.sees(txn.id),
             false => self.base == other_claim.base,
         };
-        (self.writes || other_claim.writes) && rivals
+        let is_parent_update = matches!(
+            (self.kind, other_claim.kind),
+            (AccessKind::ParentCheck, AccessKind::Put) | (AccessKind::Put, AccessKind::ParentCheck)
+        );
+        (self.writes() || other_claim.writes()) && rivals && !is_parent_update
     }
     /// Returns whether `version` is newer than the version on which this write or read check is based.
     fn precedes(self, txn: &Txn, version: KeyVersion) -> bool {
@@ -98,7 +135,7 @@ impl KeyAccessIndex {
             });
             found.extend(others.map(|(other, _)| other.id));
         };
-        let counts = |own_claim: KeyAccess| !writes_only || own_claim.writes;
+        let counts = |own_claim: KeyAccess| !writes_only || own_claim.writes();
         if self.keys.len() < txn.writes.len() + txn.checks.len() {
             for (key, held) in &self.keys {
                 claim(txn, key)
@@ -122,7 +159,7 @@ impl KeyAccessIndex {
                 |check: &ReadCheck| Some((self.keys.get(&check.key)?, find_write(txn, &check.key)?));
             for (held, write) in txn.checks.iter().filter_map(written) {
                 let older = |other: &Txn, other_claim: KeyAccess| {
-                    !other_claim.writes && other_claim.precedes(other, write.version(txn.id))
+                    !other_claim.writes() && other_claim.precedes(other, write.version(txn.id))
                 };
                 let unseen = |id: TxnId| id != txn.id && !txn.deps.sees(id);
                 let children =
@@ -144,7 +181,7 @@ impl KeyAccessIndex {
         let ranges = ReadRanges::of(&txn.checks);
         if !writes_only && !ranges.is_empty() {
             let within = self.keys.iter().filter(|(key, _)| ranges.contains(key)).flat_map(|(_, held)| held);
-            let small = within.filter(|(_, claim)| claim.writes).map(|(writer, _)| writer);
+            let small = within.filter(|(_, claim)| claim.writes()).map(|(writer, _)| writer);
             let writers = small.chain(&self.large).filter(|writer| is_phantom_for(writer, txn));
             found.extend(writers.map(|writer| writer.id));
         }
@@ -160,13 +197,13 @@ pub(super) fn upsert_txn(large: &mut Vec<SharedTxn>, txn: &SharedTxn) {
     large.push(txn.clone());
 }
 
-/// Returns whether `other` wrote a newer version of a key that `txn` writes or, unless `writes_only` is set,
-/// checks.
-pub(super) fn is_invalidated_by(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
-    let newer =
-        |own_claim: KeyAccess, other_write: &Write| own_claim.precedes(txn, other_write.version(other.id));
+/// Returns whether `other` wrote a newer version of a key that `txn` accesses within the scope.
+pub(super) fn is_invalidated_by(txn: &Txn, scope: BaseScope, other: &Txn) -> bool {
+    let newer = |own_claim: KeyAccess, other_write: &Write| {
+        scope.includes(own_claim) && own_claim.precedes(txn, other_write.version(other.id))
+    };
     any_common_key(&txn.writes, &other.writes, |own_claim, other_write| newer(own_claim.claim(), other_write))
-        || !writes_only
+        || scope != BaseScope::Writes
             && any_common_key(&txn.checks, &other.writes, |own_claim, other_write| {
                 newer(own_claim.claim(), other_write)
             })
@@ -243,7 +280,7 @@ trait HasKey {
 }
 impl HasKey for Write {
     fn claim(&self) -> KeyAccess {
-        KeyAccess::new(true, self.base)
+        KeyAccess::new(if self.value.is_some() { AccessKind::Put } else { AccessKind::Delete }, self.base)
     }
     fn key(&self) -> &Key {
         &self.key
@@ -251,7 +288,8 @@ impl HasKey for Write {
 }
 impl HasKey for ReadCheck {
     fn claim(&self) -> KeyAccess {
-        KeyAccess::new(false, self.base)
+        let kind = if is_parent_check(self.base) { AccessKind::ParentCheck } else { AccessKind::Check };
+        KeyAccess::new(kind, self.base)
     }
     fn key(&self) -> &Key {
         &self.key
@@ -269,9 +307,8 @@ fn claim(txn: &Txn, key: &Key) -> Option<KeyAccess> {
 
 /// Returns whether `version` is newer than the version of `key` on which the transaction based its write or
 /// read check.
-pub(super) fn is_newer_than_base(txn: &Txn, writes_only: bool, key: &Key, version: KeyVersion) -> bool {
-    claim(txn, key)
-        .is_some_and(|own_claim| (own_claim.writes || !writes_only) && own_claim.precedes(txn, version))
+pub(super) fn is_newer_than_base(txn: &Txn, scope: BaseScope, key: &Key, version: KeyVersion) -> bool {
+    claim(txn, key).is_some_and(|own_claim| scope.includes(own_claim) && own_claim.precedes(txn, version))
 }
 
 pub(super) fn find_write<'a>(txn: &'a Txn, key: &Key) -> Option<&'a Write> {

@@ -84,6 +84,33 @@ fn first_claim_on_a_version_slot_wins_and_the_vote_is_final() {
 }
 
 #[test]
+fn parent_check_conflicts_only_with_deletions_and_seals() {
+    let child = txn(id(0, 1), &[("child", None)], &[("parent", Some(crate::parent_checks::base()))]);
+    let update = txn(id(1, 1), &[("parent", None)], &[]);
+    let seal = txn(id(1, 1), &[("parent", None)], &[("parent", None)]);
+    let writes = vec![Write { value: None, ..update.writes[0].clone() }];
+    let deletion = Arc::new(Txn { writes, ..(*update).clone() });
+    for (parent, is_accepted) in [(update, true), (seal, false), (deletion, false)] {
+        for (first, second) in [(&child, &parent), (&parent, &child)] {
+            let mut node = TestAcceptor::new();
+            assert_eq!(node.vote(first), Vote::Accept);
+            assert_eq!(node.vote(second) == Vote::Accept, is_accepted, "{first:?} before {second:?}");
+        }
+        // A later update does not hide the removal.
+        let (mut node, later) =
+            (TestAcceptor::new(), txn(id(1, 2), &[("parent", Some(ver(1, parent.id)))], &[]));
+        for committed in [parent, later] {
+            node.request(Request::Decide {
+                txn: committed.id,
+                outcome: TxnOutcome::Commit,
+                body: Some(committed),
+            });
+        }
+        assert_eq!(node.vote(&child), if is_accepted { Vote::Accept } else { Vote::Stale });
+    }
+}
+
+#[test]
 fn read_range_conflicts_with_unseen_writes_in_it_also_after_a_restart() {
     let (start, end) = (Bytes::from_static(b"m"), Bytes::from_static(b"p"));
     let reader = |id, key| {

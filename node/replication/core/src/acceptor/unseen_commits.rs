@@ -1,9 +1,11 @@
-//! The parts of a vote that search the commits which a proposal has not seen: seals (RFC 9) and read ranges
-//! (RFC 18). If some of those commits are unavailable, the node rejects the proposal.
+//! The parts of a vote that search the commits which a proposal has not seen: seals and parent checks (RFC 9),
+//! and read ranges (RFC 18). If some of those commits are unavailable, the node rejects the proposal.
 
+use super::conflict_detection::BaseScope;
 use super::{Acceptor, AcceptorRowReader, conflict_detection};
 use crate::ids::TxnOutcome;
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::parent_checks::{is_parent_check, removes_parent};
 use crate::read_ranges::{ReadRanges, is_phantom_for};
 use crate::txn::{SharedTxn, Txn};
 
@@ -27,6 +29,16 @@ impl Acceptor {
         // A summary does not include the read checks.
         let orphan = |child: &SharedTxn| is_summary(child) || conflict_detection::breaks_seal(child, txn);
         self.has_unseen_commit(txn, orphan, rows)
+    }
+
+    /// Returns whether all newer versions of the keys of `txn` are updates of rows on which it has parent checks.
+    pub(super) fn has_only_parent_updates(&self, txn: &Txn, rows: &mut dyn AcceptorRowReader) -> bool {
+        let is_removal = |writer: &SharedTxn| {
+            removes_parent(writer, txn) && !is_injected(InjectedBug::ParentRemovalIgnored)
+        };
+        txn.checks.iter().any(|check| is_parent_check(check.base))
+            && !self.has_stale_base_version(txn, BaseScope::Exact, rows)
+            && !self.has_unseen_commit(txn, is_removal, rows)
     }
 
     /// Returns whether a committed transaction that `txn` has not seen may have written into one of the read

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use crate::coordinator::Proposal;
 use crate::feed::txn_bytes;
 use crate::ids::{KeyVersion, WriterSlot};
+use crate::parent_checks::is_parent_check;
 use crate::purge::is_purge_floor_version;
 use crate::txn::{SharedTxn, Write};
 use crate::wire::ChangeFeedItem;
@@ -52,6 +53,7 @@ fn replaces_base(committed: &Write, Proposal { writes, checks, .. }: &Proposal) 
     };
     let write = writes.binary_search_by(|write| write.key.cmp(&committed.key));
     let check = checks.binary_search_by(|check| check.key.cmp(&committed.key));
+    let is_parent_update = |base| is_parent_check(base) && committed.value.is_some();
     write.is_ok_and(|index| is_older(writes[index].base))
-        || check.is_ok_and(|index| is_older(checks[index].base))
+        || check.is_ok_and(|index| is_older(checks[index].base) && !is_parent_update(checks[index].base))
 }

@@ -330,12 +330,13 @@ wire_struct!(BulkPayloadId { incarnation, number });
 wire_struct!(KeyRange { first, last });
 wire_struct!(BulkPayloadRef { record, bytes, ranges });
 
-/// Decodes the fields of a write that precede its value. Returns the write and the length of the value, which
-/// follows in the input.
+/// Decodes the fields of a write that precede its value. Returns the write, whose value is empty unless it is a
+/// deletion, and the length of the value, which follows in the input.
 pub fn read_write_header(from: &mut WireReader) -> Result<(Write, u64), DecodeError> {
     let (key, base) = (Wire::get(from)?, Wire::get(from)?);
-    let bytes = if Wire::get(from)? { from.read_uint()? } else { 0 };
-    Ok((Write { key, base, value: None }, bytes))
+    let has_value: bool = Wire::get(from)?;
+    let bytes = if has_value { from.read_uint()? } else { 0 };
+    Ok((Write { key, base, value: has_value.then(Bytes::new) }, bytes))
 }
 
 /// Encoded in place of the number of writes to mark a large transaction. A reference to its payload follows

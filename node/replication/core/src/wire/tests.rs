@@ -66,10 +66,11 @@ fn frame_round_trips_and_truncation_yields_a_prefix_or_an_error() {
 
 #[test]
 fn unsupported_version_error_names_both_versions_and_the_remedy() {
-    let error = decode_frame::<Request>(Bytes::from_static(&[9])).expect_err("another version");
-    assert_eq!(error, DecodeError::Version { version: 9 });
+    let error =
+        decode_frame::<Request>(Bytes::from_static(&[WIRE_VERSION + 1])).expect_err("another version");
+    assert_eq!(error, DecodeError::Version { version: WIRE_VERSION + 1 });
     let said = error.to_string();
-    assert!(said.contains("version 9"), "{said}");
+    assert!(said.contains(&format!("version {}", WIRE_VERSION + 1)), "{said}");
     assert!(said.contains(&format!("versions {WIRE_OLDEST} to {WIRE_VERSION}")), "{said}");
     assert!(said.contains("one release at a time"), "{said}");
 }

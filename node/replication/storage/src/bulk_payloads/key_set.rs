@@ -132,7 +132,10 @@ mod tests {
             vec![write("a", Some(1000)), write("b", None), write("c", Some(0)), write("d", Some(300))];
         let checks = vec![ReadCheck { key: key("e"), base: None }, ReadCheck { key: key("f"), base: None }];
         let record = BulkPayload::new(&writes, &checks).bytes;
-        let expected: Vec<Write> = writes.into_iter().map(|write| Write { value: None, ..write }).collect();
+        let expected: Vec<Write> = writes
+            .into_iter()
+            .map(|write| Write { value: write.value.map(|_| Bytes::new()), ..write })
+            .collect();
         for size in [1, 2, 7, 500, record.len()] {
             let mut claims = PayloadKeySet::default();
             for at in (0..record.len()).step_by(size) {

@@ -105,6 +105,7 @@ pub fn start(
         reads_until: AtomicU64::new(u64::MAX),
         read_lease_until: AtomicU64::new(0),
         volume_id: AtomicU64::new(0),
+        nodes_without_parent_checks: AtomicU64::new(0),
         tier: AtomicU8::new(config.tier),
         realism: SharedSimulatedDelays::default(),
         has_failed: watch::Sender::new(false),
@@ -318,6 +319,12 @@ impl VolumeDriver {
         match event {
             StorageLinkEvent::Up { node, generation, sender, zone, volume_id } => {
                 self.shared.volume_id.store(volume_id, Ordering::Release);
+                let older_nodes = &self.shared.nodes_without_parent_checks;
+                if sender.version() < node_core::parent_checks::MIN_WIRE_VERSION {
+                    older_nodes.fetch_or(1 << node.0, Ordering::Relaxed);
+                } else {
+                    older_nodes.fetch_and(!(1 << node.0), Ordering::Relaxed);
+                }
                 let near = self.zone.as_ref() == Some(&zone);
                 self.connections[usize::from(node.0)] = Some(StorageConnection {
                     generation,
