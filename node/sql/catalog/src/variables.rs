@@ -509,7 +509,11 @@ impl SessionVariables {
             (AssignedValue::Default, VariableScope::Global) => self.globals.default_value(variable)?,
             (AssignedValue::Default, VariableScope::Session) => return Ok((None, None)),
         };
-        if let Some(ineffective) = self.globals.find_ineffective_setting(variable, &value)? {
+        let current = match scope {
+            VariableScope::Global => self.globals.value(variable.name),
+            VariableScope::Session => self.value(variable.name),
+        };
+        if let Some(ineffective) = self.globals.find_ineffective_setting(variable, &value, current)? {
             if let Some(refusal) = ineffective.refusal {
                 return Err(refusal);
             }

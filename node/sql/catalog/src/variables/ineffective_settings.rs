@@ -67,11 +67,12 @@ impl IneffectiveSetting {
 
 impl GlobalVariables {
     /// Returns why assigning `value` to the variable has no effect, or `None` if it takes effect. The value
-    /// must already have passed [`validate_value`].
+    /// must already have passed [`validate_value`]. `current` is the value that it would replace.
     pub(super) fn find_ineffective_setting(
         &self,
         variable: &VariableDef,
         value: &Value,
+        current: Value,
     ) -> SqlResult<Option<IneffectiveSetting>> {
         let name = variable.name;
         let effective = match variable.effect {
@@ -117,7 +118,11 @@ impl GlobalVariables {
                     .filter(|policy| policy.requires_more_factors)
                     .map(|_| reverted("accounts have only one factor").refused_with(unsupported(""))),
                 ("auto_increment_increment", true) if value.text() != "1" => {
-                    Some(reverted("in multi-master mode the step must be 1 or 16"))
+                    Some(IneffectiveSetting::reverted(
+                        variable,
+                        "in multi-master mode the step must be 1 or 16",
+                        current,
+                    ))
                 }
                 ("auto_increment_offset", true) => {
                     Some(reverted("in multi-master mode each instance has its own series of ids"))
@@ -195,7 +200,7 @@ impl GlobalVariables {
                     IneffectiveSetting::stored(variable, "it reports the state of the instance", &value)
                 })
             }
-            _ => self.find_ineffective_setting(variable, &value)?,
+            _ => self.find_ineffective_setting(variable, &value, default)?,
         };
         let mut reported = self.ineffective_parameters.write();
         let value = match no_effect {

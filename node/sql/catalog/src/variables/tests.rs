@@ -233,8 +233,19 @@ fn multi_master_ignores_auto_increment_changes_and_accepts_serializable() {
     assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(1))));
     assert!(set(VariableScope::Session, AssignedValue::Value(Value::Int(5))));
     assert!(!set(VariableScope::Global, AssignedValue::Default));
-    for session in [SessionVariables::new(&globals), session] {
-        assert_eq!((session.auto_increment(), session.isolation()), ((16, 3), IsolationLevel::Serializable));
+    // The step without effect has left the session's own step in force.
+    for (session, step) in [(SessionVariables::new(&globals), 16), (session, 1)] {
+        assert_eq!(
+            (session.auto_increment(), session.isolation()),
+            ((step, 3), IsolationLevel::Serializable)
+        );
+    }
+    globals.set_parameter("auto_increment_increment", Some("1")).expect("accepted");
+    let mut session = SessionVariables::new(&globals);
+    for scope in [VariableScope::Session, VariableScope::Global] {
+        let warning = session.set(scope, "auto_increment_increment", AssignedValue::Value(Value::Int(3)));
+        assert!(warning.expect("accepted").is_some_and(|it| it.message.ends_with("in force is '1'")));
+        assert_eq!((session.auto_increment().0, SessionVariables::new(&globals).auto_increment().0), (1, 1));
     }
 }
 
