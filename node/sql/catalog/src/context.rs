@@ -32,7 +32,7 @@ use crate::schema::fulltext_search::RowCountCache;
 use crate::schema::statistics::StatisticsCache;
 use crate::session::deadlock_log::DeadlockLog;
 use crate::session::forwarding::{ForwardedSession, WriteForwarder, WriteForwardingEndpoint};
-use crate::session::named_locks::NamedLocks;
+use crate::session::named_locks::{NamedLockChanges, NamedLocks};
 use crate::session::profiling::Profiles;
 use crate::session::retry::UserVariableUndo;
 use crate::session::tracking::UnreportedChanges;
@@ -367,6 +367,8 @@ pub struct StatementState {
     pub reserved_auto_increment: Vec<(u32, u64, u64)>,
     /// Previous values of user variables, restored if the statement is retried.
     pub variable_undo: UserVariableUndo,
+    /// Recorded while the statement may be retried after a conflict.
+    pub named_lock_changes: Option<NamedLockChanges>,
     /// Values that the running query reads through a function call instead of as SQLite parameters, whose
     /// number is limited.
     pub bound_values: Arc<Vec<Value>>,

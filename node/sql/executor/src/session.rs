@@ -14,6 +14,7 @@ mod check_table;
 mod checksum;
 mod cluster_ddl_locks;
 mod commit_groups;
+mod conflict_retries;
 mod create_table_as;
 mod ddl_locks;
 mod events;

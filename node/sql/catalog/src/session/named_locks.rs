@@ -51,6 +51,14 @@ pub struct NamedLocks {
     released: Condvar,
 }
 
+/// What one attempt of a statement has done to the session's named locks.
+#[derive(Clone, Debug, Default)]
+pub struct NamedLockChanges {
+    /// The acquisitions that it has not released again.
+    acquired: Vec<String>,
+    has_released_earlier_lock: bool,
+}
+
 /// Validates a lock name and lowercases it, because lock names are case-insensitive.
 fn normalize_lock_name(name: &str) -> SqlResult<String> {
     if name.is_empty() || name.chars().count() > MAX_NAME_CHARS {
@@ -67,8 +75,8 @@ impl SessionContext {
     /// Implements GET_LOCK. Returns false on timeout; a `wait` of `None` never times out.
     pub fn acquire_named_lock(&self, name: &str, wait: Option<Duration>) -> SqlResult<bool> {
         let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
-        match self.instance.coordination.cluster_locks.get() {
-            Some(cluster) => cluster.acquire_named(&name, (&own, connection), wait, &kill.flag()),
+        let is_acquired = match self.instance.coordination.cluster_locks.get() {
+            Some(cluster) => cluster.acquire_named(&name, (&own, connection), wait, &kill.flag())?,
             None => {
                 let locks = &self.instance.named_locks;
                 let is_acquired = locks.acquire(name.clone(), connection, wait, &kill)?;
@@ -76,22 +84,45 @@ impl SessionContext {
                     let decided = self.instance.host.wait_for_undecided_commits(&kill.flag());
                     decided.inspect_err(|_| _ = locks.release(&name, connection))?;
                 }
-                Ok(is_acquired)
+                is_acquired
             }
+        };
+        if let (true, Some(changes)) = (is_acquired, &mut self.session.lock().statement.named_lock_changes) {
+            changes.acquired.push(name);
         }
+        Ok(is_acquired)
     }
     /// Implements RELEASE_LOCK. Returns `None` if the lock is free, and false if another session holds it.
     pub fn release_named_lock(&self, name: &str) -> SqlResult<Option<bool>> {
         let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
-        match self.instance.coordination.cluster_locks.get() {
-            Some(cluster) => cluster.release_named(&name, &own, &kill.flag()),
-            None => Ok(self.instance.named_locks.release(&name, connection)),
+        let released = match self.instance.coordination.cluster_locks.get() {
+            Some(cluster) => cluster.release_named(&name, &own, &kill.flag())?,
+            None => self.instance.named_locks.release(&name, connection),
+        };
+        if let (Some(true), Some(changes)) = (released, &mut self.session.lock().statement.named_lock_changes)
+        {
+            match changes.acquired.iter().rposition(|acquired| *acquired == name) {
+                Some(position) => drop(changes.acquired.swap_remove(position)),
+                None => changes.has_released_earlier_lock = true,
+            }
         }
+        Ok(released)
     }
     /// Implements RELEASE_ALL_LOCKS. Returns the number of acquisitions released.
     pub fn release_all_named_locks(&self) -> u64 {
         let (connection, _, own) = self.named_lock_owner();
-        own.release_all_named() + self.instance.named_locks.release_all(connection)
+        let count = own.release_all_named() + self.instance.named_locks.release_all(connection);
+        if let Some(changes) = &mut self.session.lock().statement.named_lock_changes {
+            changes.has_released_earlier_lock |= count > std::mem::take(&mut changes.acquired).len() as u64;
+        }
+        count
+    }
+    /// Releases the locks that a failed attempt of a statement has acquired. Returns false if the attempt cannot be
+    /// undone, because another session may have taken a lock that it has released.
+    pub fn undo_named_lock_changes(&self) -> bool {
+        let changes = self.session.lock().statement.named_lock_changes.clone().unwrap_or_default();
+        !changes.has_released_earlier_lock
+            && changes.acquired.iter().all(|name| matches!(self.release_named_lock(name), Ok(Some(true))))
     }
     /// Implements IS_USED_LOCK. Returns the ID of the connection that holds the lock.
     pub fn named_lock_holder(&self, name: &str) -> SqlResult<Option<u64>> {

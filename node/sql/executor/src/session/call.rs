@@ -11,6 +11,7 @@ use node_sql_parser::stored_program::{SqlFragment, StoredProgram};
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
+use super::conflict_retries::RowReceiver;
 use super::{ResultSink, Session, StatementCompletion};
 use crate::connection::{BindValues, with_translate_context};
 use crate::interpreter::{self, OutParameter, StatementRunner};
@@ -78,7 +79,7 @@ impl StatementRunner for ProcedureRunner<'_> {
         values: BindValues<'_>,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
-        self.session.run_query(query, values, on_row)
+        self.session.run_query_with_retries(query, values, RowReceiver::Variables, on_row)
     }
     fn evaluate(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
         self.session.query_scalar(query, values)

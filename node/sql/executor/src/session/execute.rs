@@ -18,6 +18,7 @@ use node_sql_types::types::Value;
 use node_store_api::row_store::{ReadFreshness, ReadMode};
 use node_tables::catalog_rows::{definition_key, matches_table_version};
 
+use super::conflict_retries::RowReceiver;
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;
 use super::{PreparedStatement, ResultSink, Session, StatementCompletion};
@@ -244,13 +245,7 @@ impl Session {
     fn select(&mut self, query: &Query, values: BindValues<'_>, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let mut columns_sent = false;
         let mut number = 0;
-        let interrupt = self.interrupt.clone();
-        let count = self.run_query(query, values, &mut |row| {
-            // If a query is killed during SLEEP(), the current row is still returned only if the query reads
-            // no tables.
-            if !query.tables.is_empty() {
-                interrupt.kill.check()?;
-            }
+        let count = self.run_query_with_retries(query, values, RowReceiver::Client, &mut |row| {
             if !columns_sent {
                 columns_sent = true;
                 sink.columns(&query.columns)?;
@@ -282,7 +277,7 @@ impl Session {
             self.slot.lock().source_reads = SourceReads::Locked;
         }
         let mut found = Value::Null;
-        let result = self.run_query(query, values, &mut |row| {
+        let result = self.run_query_with_retries(query, values, RowReceiver::Variables, &mut |row| {
             found = row.first().cloned().unwrap_or(Value::Null);
             Ok(())
         });
@@ -420,7 +415,7 @@ impl Session {
         values: BindValues<'_>,
     ) -> SqlResult<u64> {
         let mut found: Option<Vec<Value>> = None;
-        let count = self.run_query(query, values, &mut |row| {
+        let count = self.run_query_with_retries(query, values, RowReceiver::Variables, &mut |row| {
             if found.is_some() {
                 return Err(SqlError::too_many_rows());
             }
@@ -525,28 +520,14 @@ impl Session {
             return Err(SqlError::read_only_server());
         }
         let _changing = self.acquire_global_write_lock()?;
-        let autocommit = !self.keeps_transaction_open();
         // A client sends its file only once, so LOAD DATA cannot be retried.
-        let retries = if autocommit && !statement.reads_file() {
-            self.context.session.lock().variables.autocommit_retries()
-        } else {
-            0
-        };
+        let retries = if statement.reads_file() { 0 } else { self.conflict_retries() };
         // A statement that hangs or fails at its commit must not hold up the others of a group.
         let may_join_groups = retries > 0 && !self.faults.is_observed;
-        let mut tries = 0;
-        let writes =
-            if retries > 0 && self.faults.is_observed { self.faults.writes.clone() } else { Vec::new() };
-
-        loop {
-            self.context.session.lock().statement.reserved_auto_increment.clear();
-            match self.try_dml_once(statement, values, may_join_groups) {
-                Err(error) if error.is_conflict() && tries < retries && !self.faults.has_failed => tries += 1,
-                result => return result,
-            }
-            self.context.session.lock().reset_for_retry();
-            self.faults.writes.clone_from(&writes);
-        }
+        self.with_conflict_retries(retries, &|| true, &mut |session| {
+            session.context.session.lock().statement.reserved_auto_increment.clear();
+            session.try_dml_once(statement, values, may_join_groups)
+        })
     }
 
     fn try_dml_once(
