@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use mysql::prelude::Queryable;
+use mysql::{Conn, Row};
 
 use crate::binary_log;
 use crate::harness::{
@@ -13,11 +14,11 @@ use crate::harness::{
 };
 use crate::prerequisites::are_installed;
 
-const RELEASES: [&str; 5] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53", "352d208"];
+const RELEASES: [&str; 6] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53", "352d208", "953ef06"];
 /// Builds for which a snapshot file exists.
-const SNAPSHOTS: [&str; 4] = ["70af592", "4134f1c", "b1a5f53", "352d208"];
+const SNAPSHOTS: [&str; 5] = ["70af592", "4134f1c", "b1a5f53", "352d208", "953ef06"];
 /// Releases whose volume comes with an archive and with a snapshot named `loaded`.
-const WITH_HISTORY: [&str; 3] = ["4134f1c", "b1a5f53", "352d208"];
+const WITH_HISTORY: [&str; 4] = ["4134f1c", "b1a5f53", "352d208", "953ef06"];
 
 fn file(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
@@ -112,6 +113,35 @@ fn released_unique_multi_valued_index_and_json_schema_check_are_enforced() {
     }
     run(&mut client, "INSERT INTO kept.tagged VALUES (3, '[4, 5]')");
     assert_eq!(query_value(&mut client, "SELECT id FROM kept.tagged WHERE 5 MEMBER OF (tags)"), 3);
+}
+
+#[test]
+fn released_replication_source_and_dual_password_are_kept() {
+    if !are_installed(&["xz"]) {
+        return;
+    }
+    let manifest = text_of("stored-with-binary-log.yaml");
+    let cluster = PlaygroundFixture::from_data_archive(&manifest, &file("953ef06.tar.xz"));
+    let status: Option<Row> = cluster.connect("cluster").query_first("SHOW REPLICA STATUS").expect("it runs");
+    let status = status.expect("the source is still set");
+    for (column, expected) in [
+        ("Source_Host", "127.0.0.1"),
+        ("Source_Port", "1"),
+        ("Source_User", "replica"),
+        ("Relay_Source_Log_File", "binlog.000042"),
+        ("Exec_Source_Log_Pos", "157"),
+        ("Source_Log_File", "binlog.000042"),
+        ("Read_Source_Log_Pos", "157"),
+        ("Replica_IO_Running", "No"),
+        ("Replica_SQL_Running", "No"),
+    ] {
+        assert_eq!(status.get::<String, _>(column).as_deref(), Some(expected), "{column}");
+    }
+    for (password, is_valid) in [("Secret-3", true), ("Secret-4", true), ("Secret-5", false)] {
+        let login =
+            cluster.address("cluster").user(Some("rotating")).pass(Some(password)).db_name(None::<&str>);
+        assert_eq!(Conn::new(login).is_ok(), is_valid, "{password}");
+    }
 }
 
 #[test]
@@ -218,7 +248,7 @@ fn writer_crash_during_volume_upgrade_leaves_data_correct() {
 }
 
 /// Returns the position at the start of a new file. The writer would soon close a released file itself, for its age.
-fn start_new_log_file(client: &mut mysql::Conn) -> (String, u32) {
+fn start_new_log_file(client: &mut Conn) -> (String, u32) {
     binary_log::position(client);
     run(client, "FLUSH BINARY LOGS");
     binary_log::position(client)
