@@ -4,7 +4,7 @@
 # The group helm_upgrade upgrades only the operator. FORMER_PROGRAMS names a directory
 # with the release's borealis-node and borealis-operator, which are otherwise built.
 
-former=${FORMER:-352d208f}
+former=${FORMER:-953ef068}
 UPGRADE_BREAK_MS=1000 # The longest time without a write.
 
 load_former() { # image

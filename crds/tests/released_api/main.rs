@@ -21,6 +21,7 @@ macro_rules! prints_as_variant_name {
 
 mod b1a5f53;
 mod v0_2_0;
+mod v0_3_0;
 
 #[allow(unused_imports, reason = "the compiler checks that the items exist")]
 mod items {
