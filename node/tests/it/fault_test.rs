@@ -101,7 +101,11 @@ const RESET: &str = "UPDATE accounts SET balance = IF(id = 1, 100, 0); DELETE FR
 
 impl Running {
     fn start(manifest: TestManifest) -> Self {
-        let yaml = TestManifest { storage: 3, instances: 2, ..manifest };
+        Self::with_instances(2, manifest)
+    }
+
+    fn with_instances(instances: u32, manifest: TestManifest) -> Self {
+        let yaml = TestManifest { storage: 3, instances, ..manifest };
         let running = Self {
             cluster: PlaygroundFixture::up(&yaml, &[]),
             dir: tempfile::tempdir().expect("a directory"),
@@ -131,13 +135,24 @@ impl Running {
 
     /// Tests a shell script as `user`. All scripts can call `sh sql STATEMENTS`.
     fn command(&self, user: &str, options: &[&str], script: &str) -> Command {
+        let status = self.cluster.status();
+        self.command_through(members(&status, "instances"), user, options, script)
+    }
+
+    fn command_through<'a>(
+        &self,
+        endpoints: impl IntoIterator<Item = &'a Value>,
+        user: &str,
+        options: &[&str],
+        script: &str,
+    ) -> Command {
         let (status, sql) = (self.cluster.status(), self.dir.path().join("sql"));
         let client = r#"exec mysql --no-defaults --comments --skip-reconnect -N -h "$MYSQL_HOST" -u "$MYSQL_USER" -e "$1" "$MYSQL_DATABASE""#;
         fs::write(&sql, client).expect("a new file");
         let mut command = borealis_node();
         command.args(["playground", "test", "-o", "json"]).args(options);
-        for instance in members(&status, "instances") {
-            command.args(["--url", &format!("mysql://{user}@127.0.0.1:{}/app", instance["port"])]);
+        for endpoint in endpoints {
+            command.args(["--url", &format!("mysql://{user}@127.0.0.1:{}/app", endpoint["port"])]);
         }
         command.env("MYSQL_PWD", status["credentials"]["password"].as_str().expect("a password"));
         command
@@ -191,6 +206,22 @@ fn running_cluster_needs_its_consent_and_the_privilege() {
         ),
     );
     assert!(refusal("web").contains("1227"));
+}
+
+#[test]
+fn cluster_and_reader_endpoints_suffice_although_a_pool_prefers_one_replica() {
+    let running = Running::with_instances(3, TestManifest::single_master());
+    running.on_each_instance("SET GLOBAL borealis_application_tests = ON");
+    let (status, replica) = (running.cluster.status(), running.cluster.replica());
+    let mut pool = Vec::from_iter((0..12).map(|_| running.cluster.connect("reader")));
+    pool.retain_mut(|it| query_value(it, &format!("SELECT @@aurora_server_id = '{replica}'")) == 1);
+    assert!(!pool.is_empty());
+    let insert = "sh sql 'INSERT INTO t (n) VALUES (1)'";
+    let endpoints = [&status["cluster"], &status["reader"]];
+    let script = format!("{insert} || {insert}");
+    let output = running.command_through(endpoints, "admin", &["--scenarios=lost-reply"], &script).output();
+    let report: Value = serde_json::from_slice(&output.expect("it starts").stdout).expect("a JSON report");
+    assert_eq!(report["scenarios"][0]["problem"], "applied-twice", "{report}");
 }
 
 #[test]

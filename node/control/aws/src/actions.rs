@@ -68,7 +68,7 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     ModifyDBInstance("DBInstanceIdentifier NewDBInstanceIdentifier Engine PromotionTier DBParameterGroupName DBSubnetGroupName DBPortNumber") instances::modify_instance, "always applies immediately; the name, the port and the subnet group cannot change";
     DeleteDBInstance("DBInstanceIdentifier") instances::delete_instance, "deleting the writer causes a switchover first";
     RebootDBInstance("DBInstanceIdentifier") instances::reboot_instance, "rebooting the writer causes a switchover first";
-    CreateDBClusterEndpoint("DBClusterEndpointIdentifier DBClusterIdentifier EndpointType StaticMembers ExcludedMembers Tags") endpoints::create_endpoint, "the endpoint routes to the member with the fewest connections";
+    CreateDBClusterEndpoint("DBClusterEndpointIdentifier DBClusterIdentifier EndpointType StaticMembers ExcludedMembers Tags") endpoints::create_endpoint, "the endpoint routes to its members in turn";
     DescribeDBClusterEndpoints("DBClusterEndpointIdentifier DBClusterIdentifier Filters MaxRecords Marker") endpoints::describe_endpoints, "";
     ModifyDBClusterEndpoint("DBClusterEndpointIdentifier EndpointType StaticMembers ExcludedMembers") endpoints::modify_endpoint, "";
     DeleteDBClusterEndpoint("DBClusterEndpointIdentifier") endpoints::delete_endpoint, "";

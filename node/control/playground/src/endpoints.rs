@@ -100,11 +100,10 @@ pub(crate) async fn handle_connection(
                 let _ = client.shutdown(Shutdown::Both);
             }
         },
-        EndpointKind::Reader(balancer) => {
-            let _ = ended.await;
-            balancer.release(&backend);
-        }
-        EndpointKind::Instance(_) | EndpointKind::InstanceNumber(_) | EndpointKind::AnyInstance => {
+        EndpointKind::Reader(_)
+        | EndpointKind::Instance(_)
+        | EndpointKind::InstanceNumber(_)
+        | EndpointKind::AnyInstance => {
             let _ = ended.await;
         }
     }
@@ -127,20 +126,16 @@ async fn route_connection(
         };
         let chosen = match &target {
             EndpointKind::Cluster => now.writer,
-            EndpointKind::Reader(balancer) => balancer.acquire(now.reader_targets()),
+            EndpointKind::Reader(balancer) => balancer.choose(now.reader_targets()),
             EndpointKind::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
             EndpointKind::InstanceNumber(_) => None,
             EndpointKind::AnyInstance => now.instances.first().cloned(),
         };
-        if let Some(backend) = chosen {
-            if let Ok(Ok(pipe)) =
+        if let Some(backend) = chosen
+            && let Ok(Ok(pipe)) =
                 time::timeout(HANDOFF_TIMEOUT, hand_off_socket(&backend.handoff, client)).await
-            {
-                return Some((target, backend, pipe));
-            }
-            if let EndpointKind::Reader(balancer) = endpoint {
-                balancer.release(&backend);
-            }
+        {
+            return Some((target, backend, pipe));
         }
         if matches!(target, EndpointKind::Instance(_)) {
             // A connection to a specific instance fails immediately if that instance is down.

@@ -1,42 +1,25 @@
 //! Chooses an instance for each connection to a reader endpoint or a custom endpoint.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::endpoint_routing::RouteTarget;
 
-/// Chooses the instance with the fewest open connections. Instances with equal counts take turns, so that a client
-/// that connects repeatedly reaches every replica, as it does on Aurora.
+/// Lets the instances take turns, like Aurora's round-robin DNS. Open connections do not count, so that a client that
+/// connects repeatedly reaches every replica, whatever connections other clients hold.
 #[derive(Clone, Default)]
-pub(crate) struct LoadBalancer(Arc<Mutex<HashMap<String, InstanceLoad>>>);
-
-/// The order of the fields is the order in which they are compared.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct InstanceLoad {
-    open_connections: usize,
-    /// The sequence number of the last connection that was routed to the instance.
-    last_chosen: u64,
+pub(crate) struct LoadBalancer {
+    /// The sequence number of the last connection that was routed to each instance.
+    last_chosen: Arc<Mutex<HashMap<String, u64>>>,
 }
 
 impl LoadBalancer {
-    /// Chooses one of `candidates`, and counts a connection to it until [`LoadBalancer::release`] is called.
-    pub(super) fn acquire(&self, candidates: &[RouteTarget]) -> Option<RouteTarget> {
-        let mut loads = self.loads();
-        let chosen = candidates.iter().min_by_key(|one| loads.get(&one.name).copied().unwrap_or_default())?;
-        let sequence_number = loads.values().map(|load| load.last_chosen).max().unwrap_or(0) + 1;
-        let load = loads.entry(chosen.name.clone()).or_default();
-        load.open_connections += 1;
-        load.last_chosen = sequence_number;
+    /// Chooses the one of `candidates` that has waited longest for its turn.
+    pub(super) fn choose(&self, candidates: &[RouteTarget]) -> Option<RouteTarget> {
+        let mut last_chosen = self.last_chosen.lock().unwrap_or_else(PoisonError::into_inner);
+        let chosen = candidates.iter().min_by_key(|one| last_chosen.get(&one.name).copied())?;
+        let sequence_number = last_chosen.values().max().map_or(0, |last| last + 1);
+        last_chosen.insert(chosen.name.clone(), sequence_number);
         Some(chosen.clone())
-    }
-
-    pub(super) fn release(&self, target: &RouteTarget) {
-        if let Some(load) = self.loads().get_mut(&target.name) {
-            load.open_connections = load.open_connections.saturating_sub(1);
-        }
-    }
-
-    fn loads(&self) -> MutexGuard<'_, HashMap<String, InstanceLoad>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -161,35 +161,27 @@ fn connection_is_rejected_with_an_error_if_no_writer_appears() {
 }
 
 #[test]
-fn reader_endpoint_balances_by_connection_count() {
+fn reader_endpoint_reaches_each_replica_whatever_connections_are_open() {
     let (a, b, c) = (instance("a"), instance("b"), instance("c"));
     let (sender, _keep) = watch::channel(routes(Some(&a.backend), &[&b.backend, &c.backend]));
     let (_, reader) = endpoints(&sender);
     let mut open: Vec<_> = (0..6).map(|_| greeting(reader)).collect();
-    let of = |name: &str, open: &[(String, StdStream)]| open.iter().filter(|(of, _)| of == name).count();
-    assert_eq!((of("b", &open), of("c", &open)), (3, 3));
-    // Closed connections reduce an instance's load. The only way to observe that is to connect again.
+    assert_eq!(open.iter().map(|(name, _)| name.as_str()).collect::<String>(), "bcbcbc");
     open.retain(|(name, _)| name == "b");
-    while of("c", &open) < of("b", &open) {
-        assert!(open.len() < 200, "connections that ended are still counted");
-        open.push(greeting(reader));
-    }
+    assert_eq!((0..4).map(|_| greeting(reader).0).collect::<String>(), "bcbc");
 }
 
 #[test]
-fn replicas_with_equal_load_take_turns() {
+fn replicas_take_turns_while_others_come_and_go() {
     let instances = ["a", "b", "c"].map(frozen_instance);
     let replicas: Vec<RouteTarget> = instances.iter().map(|(target, _)| target.clone()).collect();
     let balancer = LoadBalancer::default();
-    let short_connection = |_| {
-        let chosen = balancer.acquire(&replicas).expect("there are replicas");
-        balancer.release(&chosen);
-        chosen.name
+    let turns = |candidates: &[RouteTarget], count| -> String {
+        (0..count).map(|_| balancer.choose(candidates).expect("there are replicas").name).collect()
     };
-    assert_eq!((0..6).map(short_connection).collect::<String>(), "abcabc");
-    // The first replica keeps this connection, so it is skipped.
-    balancer.acquire(&replicas);
-    assert_eq!((0..4).map(short_connection).collect::<String>(), "bcbc");
+    assert_eq!(turns(&replicas, 6), "abcabc");
+    assert_eq!(turns(&replicas[1..], 3), "bcb");
+    assert_eq!(turns(&replicas, 6), "acbacb");
 }
 
 #[test]
