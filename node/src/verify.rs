@@ -31,6 +31,9 @@ pub(crate) struct VerifyArgs {
     /// Directory of the cluster's snapshots. Default: the snapshots directory in the archive.
     #[arg(long, value_name = "DIR")]
     snapshots: Option<PathBuf>,
+    /// Absolute path of a snapshot in another directory that the playground lists as the cluster's.
+    #[arg(long = "inherited-snapshot", hide = true)]
+    inherited_snapshots: Vec<PathBuf>,
     /// Verify only this snapshot: a name, or the absolute path of an exported file.
     #[arg(long, value_name = "NAME", conflicts_with = "only")]
     snapshot: Option<PathBuf>,
@@ -101,7 +104,9 @@ pub(crate) async fn run(args: VerifyArgs) -> Result<(), NodeRoleError> {
     let mut report = VerifyReport::default();
     let names = match &args.snapshot {
         Some(name) => vec![name.clone()],
-        None if is_selected(BackupLocation::Snapshots) => snapshot_names(&snapshots)?,
+        None if is_selected(BackupLocation::Snapshots) => {
+            [snapshot_names(&snapshots)?, args.inherited_snapshots.clone()].concat()
+        }
         None => Vec::new(),
     };
     for name in names {

@@ -482,3 +482,44 @@ fn manifest_starts_and_ends_replication() {
     let row: Option<mysql::Row> = replica.connect("cluster").query_first("SHOW REPLICA STATUS").unwrap();
     assert!(row.is_none(), "{row:?}");
 }
+
+#[test]
+fn snapshots_outlast_a_switchover_and_old_blue() {
+    let cluster = PlaygroundFixture::up(&manifest(1), &[]);
+    let insert = |id: u8| run(&mut cluster.connect("cluster"), &format!("INSERT INTO t VALUES ({id})"));
+    let restore = |name: &str| {
+        cluster.playground(&["restore", name]);
+        // The restored cluster accepts writes, although the snapshot may have been taken during a deployment.
+        insert(9);
+        text(&mut cluster.connect("cluster"), "SELECT CONCAT(LEFT(VERSION(), 4), GROUP_CONCAT(id)) FROM t")
+    };
+    let listed = || {
+        let listing = serde_json::from_str(&cluster.playground(&["snapshots", "-o", "json"])).unwrap();
+        let names = members(&listing, "snapshots").map(name_of);
+        Vec::from_iter(names.filter(|name| !name.starts_with("before-restore")))
+    };
+    run(&mut cluster.connect("cluster"), "CREATE TABLE t (id INT PRIMARY KEY)");
+    insert(1);
+    cluster.playground(&["snapshot", "before"]);
+    let options = ["--engine-version=8.4", "--parameter=require_secure_transport=OFF"];
+    cluster.playground(&[&["blue-green", "create"][..], &options].concat());
+    insert(2);
+    cluster.playground(&["snapshot", "ready"]);
+    insert(3);
+    cluster.playground(&["blue-green", "switchover"]);
+    assert_eq!(listed(), ["before", "ready"]);
+    insert(4);
+    cluster.playground(&["snapshot", "ready"]);
+    assert_eq!(restore("before"), "8.4.1,9");
+    assert_eq!(restore("ready@original"), "8.4.1,2,9");
+    assert_eq!(deployment(&cluster)["state"], "SwitchoverCompleted");
+    cluster.playground(&["blue-green", "delete", "--delete-old"]);
+
+    assert_eq!(listed(), ["before", "ready@original", "ready"]);
+    assert!(cluster.playground(&["verify", "--only", "snapshots"]).contains("snapshots/before"));
+    assert_eq!(restore("ready@original"), "8.4.1,2,9");
+    assert_eq!(restore("ready"), "8.4.1,2,3,4,9");
+    cluster.playground(&["snapshots", "before", "--delete"]);
+    cluster.playground(&["down"]);
+    assert_eq!(listed(), ["ready-old1", "ready"]);
+}

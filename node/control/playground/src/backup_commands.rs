@@ -129,11 +129,7 @@ pub(crate) fn snapshots(
         return Ok(());
     };
     if args.delete {
-        // A corrupt snapshot can be deleted too.
-        if let Err(error @ SnapshotError::NotFound { .. }) = snapshot_dir.find(name) {
-            return Err(error.into());
-        }
-        snapshot_dir.remove(name)?;
+        snapshot_dir.delete(name)?;
         print_line(&format!("Deleted snapshot {name}."));
         return Ok(());
     }

@@ -20,14 +20,16 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use node_api::blue_green::{DeploymentStatus, Side};
+use node_api::replication::ReplicationCommand;
 use node_setup::blue_green::{DeploymentController, DeploymentError};
+use node_setup::replication;
 use tracing::info;
 
 pub(crate) use self::creation::{GreenOptions, NewDeployment};
-use self::platform::{LocalClusters, request_rename};
-use crate::PlaygroundError;
+use self::platform::{LocalClusters, connect_to_writer, request_rename};
 use crate::cluster_registry::{ClusterRegistry, DeploymentEntry};
 use crate::data_dir::{DataDir, DataDirError};
+use crate::{PlaygroundError, error_chain};
 
 /// How long a deletion waits for old blue, which may still be restarting when green is done.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -131,6 +133,21 @@ impl Deployment {
             Ok(())
         })
     }
+}
+
+/// Lets a cluster that has replaced blue accept writes after a restore. A snapshot that blue took during the deployment
+/// has a record that names this cluster as green, and so makes it read-only.
+pub(crate) fn remove_restored_record(layout: &DataDir) -> Result<(), String> {
+    let registry = ClusterRegistry::read(layout).map_err(|error| error_chain(&error))?;
+    if registry.successor != Some(layout.registry_key()) {
+        return Ok(());
+    }
+    let removed = connect_to_writer(layout).and_then(|mut writer| {
+        // A restored volume ignores every other record.
+        let Some(record) = replication::observe(&mut writer)?.deployment else { return Ok(()) };
+        replication::send(&mut writer, &ReplicationCommand::RemoveDeployment(record.id))
+    });
+    removed.map_err(|error| error.to_string())
 }
 
 /// Drives the deployment whose green side is this cluster, until it is deleted or the sender of `stop` is dropped.

@@ -197,6 +197,12 @@ impl DataDir {
         let top = self.top();
         if key == OWN_CLUSTER { top } else { DataDir { root: top.clusters_dir().join(key) } }
     }
+    /// Returns this directory and those in its `clusters/`, including those of deleted clusters.
+    pub(crate) fn with_members(&self) -> impl Iterator<Item = DataDir> + use<> {
+        let entries = fs::read_dir(self.clusters_dir()).into_iter().flatten().flatten();
+        let members = entries.map(|entry| entry.path()).filter(|path| path.is_dir());
+        std::iter::once(self.clone()).chain(members.filter_map(|path| DataDir::at(&path).ok()))
+    }
     pub(crate) fn password_file(&self) -> PathBuf {
         self.root.join("password")
     }

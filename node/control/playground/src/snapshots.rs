@@ -5,7 +5,12 @@
 //! DATA_DIR/snapshots/.NAME/      an incomplete or temporary snapshot
 //! ```
 //! A snapshot shares files with its source disk and with the disks restored from it, and outlives both.
+//!
+//! Each cluster writes its snapshots to its own directory. The cluster on which commands act also *inherits* those of
+//! the data directory's other clusters, such as old blue after a switchover, whether or not they still exist.
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::fs;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
@@ -16,6 +21,7 @@ use node_atomic_file::AtomicFile;
 use node_base_backup::{BackupManifest, BaseBackup, BaseBackupError};
 use serde::Serialize;
 
+use crate::cluster_registry::ClusterRegistry;
 use crate::data_dir::{DataDir, DataDirError, command_hint, sync_dir};
 use crate::status::format_columns;
 
@@ -27,6 +33,8 @@ pub(crate) const MAX_UNDO_SNAPSHOTS: usize = 10;
 /// are never removed automatically.
 const UNDO_MARKER_FILE: &str = "automatic";
 const MAX_NAMES_IN_ERROR: usize = 20;
+/// Stands for the data directory's first cluster in a name of the form `NAME@DIRECTORY`.
+const ORIGINAL_CLUSTER: &str = "original";
 
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
@@ -97,17 +105,17 @@ impl SnapshotReport {
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotDir {
     dir: PathBuf,
-    data_dir: PathBuf,
+    layout: DataDir,
 }
 
 impl SnapshotDir {
     pub(crate) fn new(layout: &DataDir) -> SnapshotDir {
-        SnapshotDir { dir: layout.snapshots_dir(), data_dir: layout.root().to_owned() }
+        SnapshotDir { dir: layout.snapshots_dir(), layout: layout.clone() }
     }
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
-    /// Returns the names of all snapshots, including corrupt ones.
+    /// Returns the names of the cluster's own snapshots, including corrupt ones.
     pub(crate) fn names(&self) -> Result<Vec<String>, SnapshotError> {
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -116,25 +124,66 @@ impl SnapshotDir {
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         Ok(names.filter(|name| is_valid_name(name)).collect())
     }
-    /// Returns all snapshots, oldest first. A corrupt snapshot is listed with `None`.
+    /// Returns the names and paths of the inherited snapshots. If snapshots share a name, it belongs to the cluster's
+    /// own one, or else to the newest. The others are called `NAME@DIRECTORY`.
+    pub(crate) fn inherited(&self) -> Result<Vec<(String, PathBuf)>, SnapshotError> {
+        let top = self.layout.top();
+        // The RDS API searches all directories itself.
+        if top.aws_api_dir().root().exists()
+            || ClusterRegistry::read(&top)?.default_key() != self.layout.registry_key()
+        {
+            return Ok(Vec::new());
+        }
+        let mut found = Vec::new();
+        for other in top.with_members().filter(|other| *other != self.layout) {
+            let directory = other.root().file_name().filter(|_| other != top);
+            let origin = directory.map_or(ORIGINAL_CLUSTER.into(), |name| name.to_string_lossy());
+            for name in SnapshotDir::new(&other).names()? {
+                let path = other.snapshots_dir().join(&name);
+                let created_ms = BaseBackup::open(&path).ok().map(|backup| backup.manifest().created_at_ms);
+                found.push((Reverse(created_ms), format!("{name}@{origin}"), name, path));
+            }
+        }
+        found.sort();
+        let mut taken: HashSet<String> = self.names()?.into_iter().collect();
+        let named = |(_, qualified, name, path): (_, String, String, PathBuf)| {
+            (if taken.insert(name.clone()) { name } else { qualified }, path)
+        };
+        Ok(found.into_iter().map(named).collect())
+    }
+    /// Returns the names and paths of the cluster's own snapshots and of the inherited ones.
+    fn paths(&self) -> Result<Vec<(String, PathBuf)>, SnapshotError> {
+        let own = self.names()?.into_iter().map(|name| (name.clone(), self.dir.join(name)));
+        Ok(own.chain(self.inherited()?).collect())
+    }
+    /// Returns all snapshots, also inherited ones, oldest first. A corrupt snapshot is listed with `None`.
     pub(crate) fn list(&self) -> Result<Vec<(String, Option<BaseBackup>)>, SnapshotError> {
-        let opened = |name: String| (name.clone(), BaseBackup::open(&self.dir.join(name)).ok());
-        let mut all: Vec<_> = self.names()?.into_iter().map(opened).collect();
+        let opened = |(name, path): (String, PathBuf)| (name, BaseBackup::open(&path).ok());
+        let mut all: Vec<_> = self.paths()?.into_iter().map(opened).collect();
         all.sort_by_key(|(name, backup)| {
             (backup.as_ref().map(|backup| backup.manifest().created_at_ms), name.clone())
         });
         Ok(all)
     }
-    /// Opens the named snapshot.
-    pub(crate) fn find(&self, name: &str) -> Result<BaseBackup, SnapshotError> {
-        if !is_valid_name(name) || !self.dir.join(name).exists() {
-            let others = self.list()?.into_iter().map(|(name, _)| name).collect();
-            return Err(SnapshotError::NotFound { name: name.to_owned(), others });
+    /// Returns the path of the snapshot that is listed under this name, even if it is corrupt.
+    pub(crate) fn locate(&self, name: &str) -> Result<PathBuf, SnapshotError> {
+        if let Some((_, path)) = self.paths()?.into_iter().find(|(listed, _)| listed == name) {
+            return Ok(path);
         }
-        Ok(BaseBackup::open(&self.dir.join(name))?)
+        let others = self.list()?.into_iter().map(|(name, _)| name).collect();
+        Err(SnapshotError::NotFound { name: name.to_owned(), others })
+    }
+    /// Opens the snapshot that is listed under this name.
+    pub(crate) fn find(&self, name: &str) -> Result<BaseBackup, SnapshotError> {
+        Ok(BaseBackup::open(&self.locate(name)?)?)
+    }
+    /// Deletes the snapshot that is listed under this name, even if it is corrupt.
+    pub(crate) fn delete(&self, name: &str) -> Result<(), SnapshotError> {
+        let path = self.locate(name)?;
+        Ok(fs::remove_dir_all(&path).map_err(DataDirError::io("remove", &path))?)
     }
     /// Reserves a name for a new snapshot: the requested one, or else `default_prefix` with the next free
-    /// number. Returns that name and the name of an empty staging directory.
+    /// number. Only a requested name can hide an inherited snapshot. Returns that name and the name of an empty staging directory.
     pub(crate) fn reserve_name(
         &self,
         requested: Option<&str>,
@@ -144,8 +193,12 @@ impl SnapshotDir {
             return Err(SnapshotError::InvalidName(name.to_owned()));
         }
         fs::create_dir_all(&self.dir).map_err(DataDirError::io("create", &self.dir))?;
+        let inherited = if requested.is_none() { self.inherited()? } else { Vec::new() };
         for number in 1_u64.. {
             let name = requested.map_or_else(|| format!("{default_prefix}-{number}"), str::to_owned);
+            if inherited.iter().any(|(other, _)| *other == name) {
+                continue;
+            }
             let staging_name = format!(".{name}");
             let snapshot_path = self.dir.join(&staging_name);
             // Creating the directory is atomic, so only one of two concurrent callers gets the name.
@@ -178,12 +231,12 @@ impl SnapshotDir {
         Ok(sync_dir(&self.dir)?)
     }
     fn already_exists_error(&self, name: &str) -> SnapshotError {
-        SnapshotError::AlreadyExists { name: name.to_owned(), data_dir: self.data_dir.clone() }
+        SnapshotError::AlreadyExists { name: name.to_owned(), data_dir: self.layout.root().to_owned() }
     }
     /// Returns the numbers and names of the snapshots that are named like undo snapshots, in ascending order.
     fn undo_snapshot_names(&self) -> Result<Vec<(u32, String)>, SnapshotError> {
-        let numbered = |name: String| Some((name.strip_prefix(UNDO_PREFIX)?.parse().ok()?, name));
-        let mut all: Vec<(u32, String)> = self.names()?.into_iter().filter_map(numbered).collect();
+        let numbered = |(name, _): (String, _)| Some((name.strip_prefix(UNDO_PREFIX)?.parse().ok()?, name));
+        let mut all: Vec<(u32, String)> = self.paths()?.into_iter().filter_map(numbered).collect();
         all.sort();
         Ok(all)
     }
@@ -193,8 +246,8 @@ impl SnapshotDir {
         let last = self.undo_snapshot_names()?.last().map_or(0, |(number, _)| u64::from(*number));
         Ok(format!("{UNDO_PREFIX}{}", last + 1))
     }
-    /// Marks the snapshot `newest` as an automatic undo snapshot, and removes the oldest such snapshots
-    /// beyond the limit, except `in_use`. Returns the removed names.
+    /// Marks the snapshot `newest` as an automatic undo snapshot, and removes the cluster's own oldest
+    /// such snapshots beyond the limit, except `in_use`. Returns the removed names.
     pub(crate) fn rotate_undo_snapshots(
         &self,
         newest: &str,
@@ -217,11 +270,20 @@ impl SnapshotDir {
             removed => Ok(removed.map_err(DataDirError::io("remove", &snapshot_path))?),
         }
     }
-    /// Moves the snapshots to another directory. One whose name is taken there stays here.
+    /// Moves the listed snapshots to the directory of another cluster, so that each name keeps its meaning there. A
+    /// snapshot that is listed as `NAME@DIRECTORY` becomes `NAME-old1`, with the first unused number.
     pub(crate) fn move_all_to(&self, target: &SnapshotDir) -> Result<(), SnapshotError> {
-        for name in self.names()?.iter().filter(|name| !target.dir.join(name).exists()) {
-            let moved = fs::create_dir_all(&target.dir)
-                .and_then(|()| fs::rename(self.dir.join(name), target.dir.join(name)));
+        let mut all = self.paths()?;
+        let mut taken: HashSet<String> = all.iter().map(|(name, _)| name.clone()).collect();
+        // A hidden snapshot in `target` must first release its name.
+        all.sort_by_key(|(name, _)| is_valid_name(name));
+        for (mut name, path) in all {
+            if let Some((shared, _)) = name.split_once('@') {
+                let mut names = (1_u32..).map(|number| format!("{shared:.50}-old{number}"));
+                name = names.find(|it| taken.insert(it.clone())).expect("some number is unused");
+            }
+            let moved =
+                fs::create_dir_all(&target.dir).and_then(|()| fs::rename(&path, target.dir.join(name)));
             moved.map_err(DataDirError::io("move a snapshot to", &target.dir))?;
         }
         Ok(())
@@ -258,7 +320,7 @@ impl SnapshotDir {
         Ok(match rows.len() {
             1 => format!(
                 "There are no snapshots. To create one, run {}.",
-                command_hint(&self.data_dir, "snapshot")
+                command_hint(self.layout.root(), "snapshot")
             ),
             _ => format_columns(&rows).trim_end().to_owned(),
         })
@@ -376,6 +438,64 @@ mod tests {
         );
         assert_eq!(snapshots.names().expect("read").len(), MAX_UNDO_SNAPSHOTS + 1);
         assert_eq!(make(), "before-restore-14");
+    }
+
+    /// Returns the directories of a first cluster, of its successor, and of that one's successor, on which commands act.
+    fn three_generations(dir: &Path) -> [SnapshotDir; 3] {
+        let top = DataDir::at(dir).expect("a path");
+        let registry = r#"{"successor": "third"}"#;
+        fs::write(dir.join(crate::cluster_registry::REGISTRY_FILE), registry).expect("a new file");
+        [".", "second", "third"].map(|key| SnapshotDir::new(&top.member(key)))
+    }
+
+    fn add(snapshots: &SnapshotDir, name: Option<&str>) -> String {
+        let (name, staging_name) = snapshots.reserve_name(name, "snapshot").expect("free");
+        fs::write(snapshots.dir().join(&staging_name).join("origin"), snapshots.layout.registry_key())
+            .expect("a new file");
+        snapshots.commit(&staging_name, &name).expect("kept");
+        name
+    }
+
+    /// Returns each listed name with the cluster that has created that snapshot.
+    fn origins(snapshots: &SnapshotDir) -> Vec<String> {
+        let describe = |(name, _): (String, _)| {
+            let origin = fs::read_to_string(snapshots.locate(&name).expect("listed").join("origin"));
+            format!("{name} {}", origin.expect("a file"))
+        };
+        snapshots.list().expect("read").into_iter().map(describe).collect()
+    }
+
+    #[test]
+    fn snapshots_that_share_a_name_all_stay_reachable() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let [first, second, third] = three_generations(dir.path());
+        for snapshots in [&first, &second, &third] {
+            add(snapshots, Some("ready"));
+        }
+        add(&second, Some("ready-old1"));
+        assert_eq!(origins(&first), ["ready ."], "only the current cluster inherits");
+        assert_eq!(
+            origins(&third),
+            ["ready third", "ready-old1 second", "ready@original .", "ready@second second"]
+        );
+        third.delete("ready@second").expect("deleted");
+        third.move_all_to(&first).expect("moved");
+        assert_eq!(origins(&first), ["ready third", "ready-old1 second", "ready-old2 ."]);
+    }
+
+    #[test]
+    fn generated_names_hide_no_inherited_snapshot() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let [first, _, third] = three_generations(dir.path());
+        assert_eq!([add(&first, None), add(&third, None)], ["snapshot-1", "snapshot-2"]);
+        add(&first, Some("before-restore-1"));
+        first.rotate_undo_snapshots("before-restore-1", "").expect("rotated");
+        assert_eq!(third.next_undo_name().expect("read"), "before-restore-2");
+        for _ in 0..=MAX_UNDO_SNAPSHOTS {
+            let name = add(&third, Some(&third.next_undo_name().expect("read")));
+            third.rotate_undo_snapshots(&name, "").expect("rotated");
+        }
+        assert!(third.locate("before-restore-1").is_ok() && third.locate("before-restore-2").is_err());
     }
 
     #[test]

@@ -42,6 +42,9 @@ pub(crate) fn verify(layout: &DataDir, args: &VerifyArgs) -> Result<(), Playgrou
     if let Some(snapshot) = &args.snapshot {
         command.arg("--snapshot").arg(locate_snapshot(layout, snapshot)?);
     }
+    for (_, path) in SnapshotDir::new(layout).inherited()? {
+        command.arg("--inherited-snapshot").arg(path);
+    }
     command.args(args.only.iter().flat_map(|only| ["--only", only.as_str()]));
     command.args(args.volume.iter().flat_map(|volume| ["--volume", volume]));
     command.args(
@@ -62,14 +65,13 @@ pub(crate) fn verify(layout: &DataDir, args: &VerifyArgs) -> Result<(), Playgrou
     }
 }
 
-/// Returns the name of a snapshot in the data directory, or the absolute path of an exported file.
+/// Returns the name of one of the cluster's own snapshots, or the absolute path of another one or of an exported file.
 fn locate_snapshot(layout: &DataDir, snapshot: &str) -> Result<PathBuf, PlaygroundError> {
-    match SnapshotDir::new(layout).find(snapshot) {
+    match SnapshotDir::new(layout).locate(snapshot) {
         Err(SnapshotError::NotFound { .. }) if Path::new(snapshot).exists() => {
             std::path::absolute(snapshot).map_err(system_error("find the snapshot"))
         }
-        Err(error @ SnapshotError::NotFound { .. }) => Err(error.into()),
-        // Ignore an error here, because the verification step reports a corrupt snapshot.
-        Ok(_) | Err(_) => Ok(snapshot.into()),
+        Err(error) => Err(error.into()),
+        Ok(path) => Ok(path.strip_prefix(layout.snapshots_dir()).unwrap_or(&path).to_owned()),
     }
 }

@@ -45,17 +45,9 @@ pub(super) struct PlaygroundPlatform {
     pub(super) deployments: WatchedDeployments,
 }
 
-/// Returns the directories that hold, or once held, a cluster.
-fn candidate_dirs(root: &DataDir) -> impl Iterator<Item = DataDir> {
-    let entries = std::fs::read_dir(root.clusters_dir()).into_iter().flatten().flatten();
-    let others =
-        entries.filter(|entry| entry.path().is_dir()).filter_map(|entry| DataDir::at(&entry.path()).ok());
-    std::iter::once(root.clone()).chain(others)
-}
-
 /// Returns the directories that currently hold a cluster.
 pub(super) fn cluster_dirs(root: &DataDir) -> Vec<DataDir> {
-    candidate_dirs(root).filter(|cluster_dir| matches!(cluster_dir.record(), Ok(Some(_)))).collect()
+    root.with_members().filter(|cluster_dir| matches!(cluster_dir.record(), Ok(Some(_)))).collect()
 }
 
 impl PlaygroundPlatform {
@@ -280,6 +272,6 @@ impl PlaygroundPlatform {
 
     /// Returns all snapshot directories, including those of deleted clusters.
     pub(super) fn snapshot_dirs(&self) -> Vec<SnapshotDir> {
-        candidate_dirs(&self.root).map(|cluster_dir| SnapshotDir::new(&cluster_dir)).collect()
+        self.root.with_members().map(|cluster_dir| SnapshotDir::new(&cluster_dir)).collect()
     }
 }

@@ -24,23 +24,15 @@ pub(crate) struct LocalClusters(pub(super) Deployment);
 
 impl DeploymentPlatform for LocalClusters {
     fn connect(&mut self, side: Side) -> Result<Conn, SqlError> {
-        let layout = self.0.dir(side);
-        let failed = |error| SqlError::Connection(error_chain(&error));
-        let no_writer = || SqlError::Connection("the cluster has no writer".to_owned());
-        let status = fetch_resumed_status(layout).map_err(failed)?;
-        let writer = status.writer().filter(|it| it.state == ProcessState::Ready).ok_or_else(no_writer)?;
-        let connection = ConnectionBuilder::tcp(&writer.host, writer.port, TlsPolicy::Required)
-            .login(&status.credentials.user, &status.credentials.password)
-            .background_task("blue-green")
-            .io_timeout(IO_TIMEOUT)
-            .init_statements(&["SET NAMES utf8mb4, autocommit = 1, max_execution_time = 0"])
-            .connect()?;
-        // An address moves to the other cluster only after its instance has exited.
-        let is_unchanged = fetch_status(layout).map_err(failed)?.writer() == Some(writer);
-        is_unchanged.then_some(connection).ok_or_else(no_writer)
+        connect_to_writer(self.0.dir(side))
     }
 
     fn blue_source(&mut self) -> Result<SourceConnection, String> {
+        // A snapshot of blue that is restored after the switchover looks like a new green, but must not follow blue.
+        let deployments = Deployment::list(&self.0.green).map_err(|error| error_chain(&error))?;
+        if !deployments.iter().any(|it| it.id == self.0.id && !it.has_moved_endpoints) {
+            return Err("green no longer follows blue".to_owned());
+        }
         let status = fetch_status(&self.0.blue).map_err(|error| format!("blue: {}", error_chain(&error)))?;
         let endpoint = status.cluster.ok_or("blue has no cluster endpoint")?;
         let (Credentials { user, password, .. }, tls) = (status.credentials, SourceTls::Required);
@@ -65,6 +57,23 @@ impl DeploymentPlatform for LocalClusters {
         }
         request_rename(green)
     }
+}
+
+/// Connects to a cluster's current writer as the administrator.
+pub(super) fn connect_to_writer(layout: &DataDir) -> Result<Conn, SqlError> {
+    let failed = |error| SqlError::Connection(error_chain(&error));
+    let no_writer = || SqlError::Connection("the cluster has no writer".to_owned());
+    let status = fetch_resumed_status(layout).map_err(failed)?;
+    let writer = status.writer().filter(|it| it.state == ProcessState::Ready).ok_or_else(no_writer)?;
+    let connection = ConnectionBuilder::tcp(&writer.host, writer.port, TlsPolicy::Required)
+        .login(&status.credentials.user, &status.credentials.password)
+        .background_task("blue-green")
+        .io_timeout(IO_TIMEOUT)
+        .init_statements(&["SET NAMES utf8mb4, autocommit = 1, max_execution_time = 0"])
+        .connect()?;
+    // An address moves to the other cluster only after its instance has exited.
+    let is_unchanged = fetch_status(layout).map_err(failed)?.writer() == Some(writer);
+    is_unchanged.then_some(connection).ok_or_else(no_writer)
 }
 
 /// Makes a cluster take its names from the registry now, and returns whether it has them.

@@ -2,6 +2,7 @@
 //!
 //! Each has a supervisor in the background. Under `up --aws`, the RDS API runs them instead.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
@@ -114,6 +115,10 @@ pub(crate) fn down(layout: &DataDir, is_named: bool, keep_data: bool) -> Result<
     }
     let lock = commands::stop(layout)?;
     SnapshotDir::new(layout).move_all_to(&SnapshotDir::new(&top))?;
+    for deleted in top.with_members().filter(|it| *it != top) {
+        // These calls remove only empty directories.
+        let _ = fs::remove_dir(deleted.snapshots_dir()).and_then(|()| fs::remove_dir(deleted.root()));
+    }
     layout.remove(lock)?;
     delete(&top)?;
     commands::report_deletion(&top);

@@ -17,6 +17,7 @@ use tokio::task::JoinError;
 use tracing::warn;
 
 use super::{Supervisor, SupervisorEvent};
+use crate::blue_green;
 use crate::control::{ControlReplyTarget, ControlRequest, ControlResponse, ProcessAction};
 use crate::data_dir::DataDir;
 use crate::error_chain;
@@ -278,9 +279,17 @@ impl RestoreJob {
                 undo_message,
             });
         }
+        let layout = self.source.layout.clone();
+        let removed = tokio::task::spawn_blocking(move || blue_green::remove_restored_record(&layout)).await;
+        let warning = removed.unwrap_or_else(|error| Err(error.to_string())).err().map(|error| {
+            format!(
+                " Warning: if this state is from a blue/green deployment, it is still read-only: {error}."
+            )
+        });
         Ok(format!(
-            "Restored the cluster to {label} in {:.1} s. {undo_message}",
-            began.elapsed().as_secs_f64()
+            "Restored the cluster to {label} in {:.1} s. {undo_message}{}",
+            began.elapsed().as_secs_f64(),
+            warning.unwrap_or_default()
         ))
     }
 
