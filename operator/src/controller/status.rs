@@ -71,18 +71,20 @@ pub(crate) fn next_status(
     let old = &observed.status;
     let desired_instances =
         || observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
-    let ready = desired_instances().filter(|instance| instance.is_ready()).count();
+    let ready = || desired_instances().filter(|instance| instance.is_ready());
     let voting = observed.storage.iter().filter(|node| node.is_voting()).count();
     let quorum = voting >= usize::from(write_quorum(desired));
     let writer = observed.writer(desired);
     let health = ClusterHealth {
         instances: usize::from(desired.instances),
-        ready,
+        ready: ready().count(),
         storage: usize::from(desired.storage_nodes),
         voting,
         quorum,
         writers: WriterHealth::new(desired, observed),
     };
+    // A writer that cannot commit keeps a ready pod, and has its own reason in the conditions.
+    let usable = ready().filter(|instance| !health.writers.is_disconnected(&instance.name)).count();
     let was_ready = was_ready(old) || is_backtrack_degraded(observed);
     let mut conditions = health.conditions(was_ready, observed);
     if desired.hibernated {
@@ -111,7 +113,7 @@ pub(crate) fn next_status(
             .filter(|image| *image != operator_image)
             .map(|_| operator_image.to_owned()),
         auto_pause,
-        ready: format!("{ready}/{}", desired.instances),
+        ready: format!("{usable}/{}", desired.instances),
         // While there is no writer, keep the last writer in the status. The `WriterAvailable` condition
         // reports that it was lost.
         writer: writer

@@ -15,8 +15,8 @@ use crate::controller::observe::{ObservedCluster, ObservedInstance};
 #[derive(Clone, Debug)]
 pub(super) struct WriterHealth {
     writers: usize,
-    /// One description for each writer that is connected to too few storage nodes.
-    disconnected: Vec<String>,
+    /// The name and a description of each writer that is connected to too few storage nodes.
+    disconnected: Vec<(String, String)>,
 }
 
 impl WriterHealth {
@@ -35,7 +35,10 @@ impl WriterHealth {
             let connected = usize::from(writer.live_status()?.storage_nodes?);
             let name = &writer.name;
             (connected < required).then(|| {
-                format!("{name} is connected to {connected} of {total} storage nodes, and a commit needs {required}")
+                let text = format!(
+                    "{name} is connected to {connected} of {total} storage nodes, and a commit needs {required}"
+                );
+                (name.clone(), text)
             })
         });
         WriterHealth { writers: writers.len(), disconnected: disconnected.collect() }
@@ -49,10 +52,14 @@ impl WriterHealth {
         self.writers > self.disconnected.len()
     }
 
+    pub(super) fn is_disconnected(&self, instance: &str) -> bool {
+        self.disconnected.iter().any(|(name, _)| name == instance)
+    }
+
     /// Describes the writers that cannot reach a write quorum, if there are any.
     pub(super) fn disconnection(&self) -> Option<String> {
         (!self.disconnected.is_empty()).then(|| {
-            let writers = self.disconnected.join("; ");
+            let writers = Vec::from_iter(self.disconnected.iter().map(|(_, text)| text.as_str())).join("; ");
             format!("{writers}. If this lasts, check DNS and the NetworkPolicies between the pods")
         })
     }
@@ -105,7 +112,7 @@ mod tests {
     use crate::controller::plan::tests::{IMAGE, observed_cluster};
     use crate::controller::status::{next_status, transition_events};
 
-    /// Returns the phase, `Ready`, `WriterAvailable` and the events of a cluster that was available, and whose
+    /// Returns the phase, the ready instances, `Ready`, `WriterAvailable` and the events of a cluster that was available, and whose
     /// instances now report these numbers of connections.
     fn summary(mode: ClusterMode, connections: [Option<u8>; 3], healthy_nodes: usize) -> String {
         let desired = shop(|spec| spec.mode = mode);
@@ -123,17 +130,17 @@ mod tests {
             .map(|condition| format!("{}/{}", condition.status, condition.reason));
         let events: Vec<_> =
             transition_events(&observed.status, &status).iter().map(|one| one.reason).collect();
-        format!("{} {ready} {writer} {events:?}", status.phase)
+        format!("{} {} {ready} {writer} {events:?}", status.phase, status.ready)
     }
 
-    const AVAILABLE: &str = "Available True/AsSpecified True/WriterServing []";
-    const DISCONNECTED: &str = "QuorumLost False/StorageUnreachable False/StorageUnreachable [WritesBlocked]";
+    const AVAILABLE: &str = "Available 3/3 True/AsSpecified True/WriterServing []";
+    const DISCONNECTED: &str = "False/StorageUnreachable False/StorageUnreachable [WritesBlocked]";
 
     #[test]
     fn single_master_writer_must_reach_a_write_quorum() {
         let single = |connections| summary(ClusterMode::SingleMaster, connections, 6);
         assert_eq!(single([Some(4), Some(6), Some(6)]), AVAILABLE);
-        assert_eq!(single([Some(3), Some(6), Some(6)]), DISCONNECTED);
+        assert_eq!(single([Some(3), Some(6), Some(6)]), format!("QuorumLost 2/3 {DISCONNECTED}"));
     }
 
     #[test]
@@ -142,9 +149,9 @@ mod tests {
         assert_eq!(multi([Some(4); 3]), AVAILABLE);
         assert_eq!(
             multi([Some(6), Some(3), Some(6)]),
-            "Degraded False/StorageUnreachable True/WriterServing []"
+            "Degraded 2/3 False/StorageUnreachable True/WriterServing []"
         );
-        assert_eq!(multi([Some(3); 3]), DISCONNECTED);
+        assert_eq!(multi([Some(3); 3]), format!("QuorumLost 0/3 {DISCONNECTED}"));
     }
 
     #[test]
@@ -152,7 +159,7 @@ mod tests {
         assert_eq!(summary(ClusterMode::SingleMaster, [None; 3], 6), AVAILABLE);
         assert_eq!(
             summary(ClusterMode::SingleMaster, [None; 3], 3),
-            "QuorumLost False/StorageUnavailable False/QuorumLost [StorageQuorumLost]"
+            "QuorumLost 3/3 False/StorageUnavailable False/QuorumLost [StorageQuorumLost]"
         );
     }
 }
