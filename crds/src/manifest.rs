@@ -144,7 +144,8 @@ const MANIFEST_SHAPE: FieldShape = FieldShape::Object(&[
 /// Fails on invalid YAML, on zero or several objects, on unknown fields and on values of the wrong type. The
 /// errors include the field and the line where they are known.
 pub fn parse(text: &str) -> Result<AuroraClusterManifest, Vec<SpecError>> {
-    parse_cluster(text, &parse_objects(text)?)
+    let parsed = parse_objects(text).and_then(|objects| parse_cluster(text, &objects));
+    parsed.map_err(|errors| explain_no_break_space(text, errors))
 }
 
 /// Parses a file that may contain other Kubernetes objects, such as a Secret, beside one `AuroraCluster`.
@@ -154,7 +155,7 @@ pub fn parse(text: &str) -> Result<AuroraClusterManifest, Vec<SpecError>> {
 ///
 /// Fails as [`parse`] does, except on those other objects.
 pub fn parse_among_other_objects(text: &str) -> Result<(AuroraClusterManifest, Vec<String>), Vec<SpecError>> {
-    let mut objects = parse_objects(text)?;
+    let mut objects = parse_objects(text).map_err(|errors| explain_no_break_space(text, errors))?;
     let other_kind =
         |value: &Value| value.get("kind")?.as_str().filter(|kind| *kind != KIND).map(str::to_owned);
     let other_kinds: Vec<String> = objects.iter().filter_map(|(_, value)| other_kind(value)).collect();
@@ -163,20 +164,42 @@ pub fn parse_among_other_objects(text: &str) -> Result<(AuroraClusterManifest, V
     if objects.len() > 1 {
         objects.retain(|(_, value)| other_kind(value).is_none());
     }
-    Ok((parse_cluster(text, &objects)?, other_kinds))
+    let manifest = parse_cluster(text, &objects).map_err(|errors| explain_no_break_space(text, errors))?;
+    Ok((manifest, other_kinds))
 }
 
 /// Returns the YAML documents that are not empty, each with its index.
 fn parse_objects(text: &str) -> Result<Vec<(usize, Value)>, Vec<SpecError>> {
     let mut objects = Vec::new();
     for (index, document) in serde_yaml_ng::Deserializer::from_str(text).enumerate() {
-        let value = Value::deserialize(document)
-            .map_err(|error| vec![SpecError::new("manifest", format!("invalid YAML: {error}"))])?;
+        let value = Value::deserialize(document).map_err(|error| vec![syntax_error(text, &error)])?;
         if !value.is_null() {
             objects.push((index, value));
         }
     }
     Ok(objects)
+}
+
+fn syntax_error(text: &str, error: &serde_yaml_ng::Error) -> SpecError {
+    let line = error.location().and_then(|at| text.lines().nth(at.line().saturating_sub(1)));
+    let has_tab = line.is_some_and(|line| line.trim_start_matches([' ', '-']).starts_with('\t'));
+    let advice = if has_tab { ". The line is indented with a tab: use spaces" } else { "" };
+    SpecError::new("manifest", format!("invalid YAML: {error}{advice}"))
+}
+
+/// Adds the likely cause of the errors if a no-break space, as in text from a web page, stands where YAML needs a space.
+fn explain_no_break_space(text: &str, mut errors: Vec<SpecError>) -> Vec<SpecError> {
+    let is_misplaced = |line: &str| {
+        let before = line.split_once('\u{a0}').map(|(before, _)| before.trim());
+        before.is_some_and(|it| {
+            it.is_empty() || it.ends_with([':', '-', ',']) && !it.contains(['#', '"', '\''])
+        })
+    };
+    if let Some(index) = text.lines().position(is_misplaced) {
+        let message = format!("line {} has a no-break space (U+00A0): replace it with a space", index + 1);
+        errors.push(SpecError::new("manifest", message));
+    }
+    errors
 }
 
 fn parse_cluster(text: &str, objects: &[(usize, Value)]) -> Result<AuroraClusterManifest, Vec<SpecError>> {
@@ -272,6 +295,23 @@ mod tests {
             errors.contains("spec.storage.disks: unknown field; allowed fields: nodes, size"),
             "{errors}"
         );
+    }
+
+    #[test]
+    fn invisible_characters_are_named() {
+        for spec in ["\tinstances: 2", "  storage:\n  \tnodes: 3", "  mode: MultiMaster\n\tinstances: 2"] {
+            let errors = parse_errors(&format!("{HEAD}spec:\n{spec}\n"));
+            assert!(errors.contains("indented with a tab"), "{errors}");
+        }
+        for spec in
+            ["\u{a0}\u{a0}instances: 2", "  instances:\u{a0}2", "  instances: \u{a0}2\n  mode: MultiMaster"]
+        {
+            let text = format!("{HEAD}spec:\n{spec}\n");
+            assert!(parse_errors(&text).contains("line 5 has a no-break space"), "{}", parse_errors(&text));
+            assert_eq!(parse_among_other_objects(&text).err(), parse(&text).err());
+        }
+        let errors = parse_errors(&format!("{HEAD}# Note:\u{a0}a\tb\nspec: {{instances: many}}"));
+        assert!(!errors.contains("no-break") && !errors.contains("tab"), "{errors}");
     }
 
     #[test]

@@ -149,8 +149,8 @@ impl<'a> Report<'a> {
 
     pub(crate) fn read_accepted(&mut self) -> Result<(), TestError> {
         let Some(path) = &self.options.accepted else { return Ok(()) };
-        let text = std::fs::read_to_string(path).map_err(TestError::file("read", path))?;
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+        let text = decode_text(&std::fs::read(path).map_err(TestError::file("read", path))?);
+        for (number, line) in (1..).zip(text.lines()) {
             match Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace())[..] {
                 [] => {}
                 [id, problem] => {
@@ -315,9 +315,31 @@ pub(crate) fn keep(options: &TestOptions, name: &str, run: &Run) -> Result<(), T
         .map_err(TestError::file("write to", &dir))
 }
 
+/// Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it. IDs and problems are ASCII, so
+/// any other encoding affects only comments.
+fn decode_text(bytes: &[u8]) -> String {
+    let (units, decode): (_, fn([u8; 2]) -> u16) = match bytes {
+        [0xff, 0xfe, rest @ ..] => (rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
+        _ => return String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').to_owned(),
+    };
+    String::from_utf16_lossy(&Vec::from_iter(units.as_chunks().0.iter().copied().map(decode)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn accepted_findings_may_be_in_any_usual_encoding() {
+        let text = "a1 race # caf\u{e9}\r\n";
+        let marked = format!("\u{feff}{text}");
+        let utf16 = |encode: fn(u16) -> [u8; 2]| Vec::from_iter(marked.encode_utf16().flat_map(encode));
+        for bytes in [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            assert_eq!(decode_text(&bytes), text);
+        }
+        assert_eq!(decode_text(b"a1 race # caf\xe9"), "a1 race # caf\u{fffd}");
+    }
 
     #[test]
     fn replay_command_selects_one_scenario_and_has_no_password() {

@@ -102,7 +102,8 @@ pub(crate) fn read(
             ManifestOrigin::without_file("stored or default manifest"),
         ));
     };
-    let read_error = |source| ManifestError::Read { path: path.to_path_buf(), source };
+    let read_error =
+        |source| ManifestError::Read { path: path.to_path_buf(), source: explain_encoding(source) };
     let (text, path) = if is_standard_input(path) {
         (std::io::read_to_string(std::io::stdin()), PathBuf::from("standard input"))
     } else {
@@ -112,6 +113,15 @@ pub(crate) fn read(
     };
     let text = text.map_err(read_error)?;
     Ok((parse(&path, &text)?, ManifestOrigin { path, text: Some(text) }))
+}
+
+fn explain_encoding(error: std::io::Error) -> std::io::Error {
+    match error.kind() {
+        std::io::ErrorKind::InvalidData => std::io::Error::other(
+            "the text is not UTF-8: if the file is in UTF-16 or Latin-1, save it as UTF-8",
+        ),
+        _ => error,
+    }
 }
 
 fn find_cluster_file(dir: &Path) -> std::io::Result<PathBuf> {
@@ -251,6 +261,14 @@ pub(crate) fn check_compatible_with_data(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn manifest_in_another_encoding_gets_advice() {
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        std::fs::write(&file, b"\xff\xfek\0i\0n\0d\0").expect("it is writable");
+        let Err(error) = read(Some(file.path()), None) else { panic!("UTF-16 was accepted") };
+        assert!(crate::error_chain(&error).ends_with("save it as UTF-8"), "{error:?}");
+    }
 
     #[test]
     fn fields_that_only_the_operator_applies_are_rejected() {
