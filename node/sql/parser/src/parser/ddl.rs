@@ -16,7 +16,7 @@ use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::{ColumnType, format_double};
 
 use super::Parser;
-use super::replica_text::Rewrite;
+use super::replica_text::{Rewrite, SAFE_FUNCTION};
 use crate::ast::{
     AlterAction, CollationSpec, ColumnSpec, CreateTable, CreateView, DdlCommand, ForeignKeySpec, IndexSpec,
     InsertKind, Statement, TableElement, TableOptions, ViewOrProgramOptions, WrittenDefault,
@@ -45,7 +45,7 @@ const OPTIONS: &[(&str, bool)] = &[
     ("COMPRESSION", false),
 ];
 /// The options that make InnoDB refuse some tables or rows, each with the setting that Borealis behaves like.
-const ROW_STORAGE_OPTIONS: &[(&str, &str)] = &[
+pub(super) const ROW_STORAGE_OPTIONS: &[(&str, &str)] = &[
     ("ROW_FORMAT", "ROW_FORMAT=DYNAMIC"),
     ("KEY_BLOCK_SIZE", "KEY_BLOCK_SIZE=0"),
     ("COMPRESSION", "COMPRESSION='None'"),
@@ -215,7 +215,7 @@ impl Parser<'_> {
     /// logged change, because the log has the rows.
     pub(super) fn declare_function_safe(&mut self, characteristics: &RoutineCharacteristics) {
         if !matches!(characteristics.data, Some("NO SQL" | "READS SQL DATA")) {
-            self.rewrite_from(self.at, Rewrite::Replace(" READS SQL DATA"));
+            self.rewrite_from(self.at, Rewrite::Override(SAFE_FUNCTION));
         }
     }
 
@@ -692,8 +692,9 @@ impl Parser<'_> {
                 let is_set = value != "DEFAULT" && !(*zero && value == "0");
                 if let Some((_, plain)) =
                     ROW_STORAGE_OPTIONS.iter().find(|(other, _)| is_set && other == name)
+                    && !plain.ends_with(&format!("={value}"))
                 {
-                    self.rewrite_from(first, Rewrite::Replace(plain));
+                    self.rewrite_from(self.at, Rewrite::Override(plain));
                 }
                 options.display_only.retain(|(other, _)| other != name);
                 options.display_only.push((name, if is_set { value } else { String::new() }));

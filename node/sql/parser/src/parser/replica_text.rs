@@ -1,15 +1,25 @@
 //! Rewrites DDL for the binary log. Borealis accepts and ignores clauses such as `ENGINE=MyISAM`, on which a MySQL
 //! replica would act. The parser notes each such clause where it reads it.
+//!
+//! A clause that Borealis stores in the definition stays in the text. Another one follows it, which takes precedence on
+//! MySQL and which a Borealis replica removes.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
+use super::ddl::ROW_STORAGE_OPTIONS;
 use crate::lexer::tokenize;
+
+/// The comment that follows an overriding clause.
+const OVERRIDE_MARKER: &str = " /* for MySQL replicas */";
+pub(super) const SAFE_FUNCTION: &str = "READS SQL DATA";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Rewrite {
     Replace(&'static str),
+    /// Adds [`SAFE_FUNCTION`] or a clause of [`ROW_STORAGE_OPTIONS`].
+    Override(&'static str),
     /// An event's schedule, whose expressions may read variables that a replica lacks.
     Schedule,
     /// Syntax that MySQL rejects and that has no equivalent there.
@@ -46,8 +56,13 @@ pub fn rewrite_for_replica(text: &str, mode: SqlMode, schedule: &str) -> SqlResu
     parser.parse_any_statement()?;
     let (mut rewritten, mut copied) = (String::with_capacity(text.len()), 0);
     for (range, rewrite) in parser.rewrites {
+        let marked;
         let mut replacement = match rewrite {
             Rewrite::Replace(replacement) => replacement,
+            Rewrite::Override(clause) => {
+                marked = marked_override(clause);
+                &marked
+            }
             Rewrite::Schedule => schedule,
             Rewrite::Refuse(what) => {
                 return Err(SqlError::unsupported(format!("{what} while the binary log is on")));
@@ -75,6 +90,30 @@ pub fn rewrite_for_replica(text: &str, mode: SqlMode, schedule: &str) -> SqlResu
     Ok(rewritten + &text[copied..])
 }
 
+fn marked_override(clause: &str) -> String {
+    format!(" {clause}{OVERRIDE_MARKER}")
+}
+
+/// Removes the clauses that [`rewrite_for_replica`] has added only for MySQL.
+pub fn without_overrides(text: &str, mode: SqlMode) -> SqlResult<String> {
+    if !text.contains(OVERRIDE_MARKER) {
+        return Ok(text.to_owned());
+    }
+    let clauses = ROW_STORAGE_OPTIONS.iter().map(|(_, clause)| *clause).chain([SAFE_FUNCTION]);
+    let overrides: Vec<String> = clauses.map(marked_override).collect();
+    let (mut restored, mut copied) = (String::with_capacity(text.len()), 0);
+    // An override starts where a token ends, so text in strings and comments stays.
+    for token in tokenize(text, mode)? {
+        if let Some(found) =
+            overrides.iter().find(|it| token.end >= copied && text[token.end..].starts_with(*it))
+        {
+            restored.push_str(&text[copied..token.end]);
+            copied = token.end + found.len();
+        }
+    }
+    Ok(restored + &text[copied..])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,7 +127,10 @@ mod tests {
                 "CREATE TABLE t (a INT) ENGINE=InnoDB COMMENT 'a'",
             ),
             ("ALTER TABLE t ENGINE /*!50100 = MEMORY */", "ALTER TABLE t ENGINE=InnoDB /*!50100  */"),
-            ("ALTER TABLE t ROW_FORMAT=COMPACT, LOCK=NONE", "ALTER TABLE t ROW_FORMAT=DYNAMIC, LOCK=DEFAULT"),
+            (
+                "ALTER TABLE t ROW_FORMAT=COMPACT, LOCK=NONE",
+                "ALTER TABLE t ROW_FORMAT=COMPACT ROW_FORMAT=DYNAMIC /* for MySQL replicas */, LOCK=DEFAULT",
+            ),
             ("ALTER TABLE t ALGORITHM=COPY, TABLESPACE s", "ALTER TABLE t ALGORITHM=COPY, ENGINE=InnoDB"),
             (
                 "ALTER TABLE t ADD PARTITION (PARTITION p STORAGE ENGINE CSV)",
@@ -96,7 +138,7 @@ mod tests {
             ),
             (
                 "CREATE FUNCTION f() RETURNS INT RETURN 1",
-                "CREATE FUNCTION f() RETURNS INT READS SQL DATA RETURN 1",
+                "CREATE FUNCTION f() RETURNS INT READS SQL DATA /* for MySQL replicas */ RETURN 1",
             ),
             (
                 "CREATE FUNCTION f() RETURNS INT NO SQL RETURN 1",
@@ -108,6 +150,21 @@ mod tests {
             ),
         ] {
             assert_eq!(rewrite_for_replica(written, SqlMode::default(), "AT 'then'").unwrap(), logged);
+        }
+    }
+
+    #[test]
+    fn overrides_are_removed_without_a_trace() {
+        for sql in [
+            "CREATE TABLE t (a INT) row_format = compressed, KEY_BLOCK_SIZE 4 COMPRESSION='zlib'",
+            "CREATE TABLE t (a INT) /*!50100 ROW_FORMAT=COMPACT */",
+            "ALTER TABLE t COMMENT 'a ROW_FORMAT=DYNAMIC /* for MySQL replicas */' ROW_FORMAT=REDUNDANT",
+            "CREATE FUNCTION f() RETURNS INT MODIFIES SQL DATA RETURN 1",
+            "ALTER FUNCTION f COMMENT 'a'",
+        ] {
+            let logged = rewrite_for_replica(sql, SqlMode::default(), "").unwrap();
+            assert_ne!(logged, sql);
+            assert_eq!(without_overrides(&logged, SqlMode::default()).unwrap(), sql);
         }
     }
 
