@@ -4,6 +4,7 @@
 //! `replication_commands` change the state, and its `replication_agent` runs the threads.
 
 pub(crate) mod deployment;
+pub(crate) mod insert_order;
 pub(crate) mod source;
 pub(crate) mod source_table;
 pub(crate) mod status;

@@ -31,6 +31,7 @@ use super::definition_change::DefinitionChange;
 use super::replica_limits::{check_charset_conversion, check_definition};
 use super::rows::log_copied_row;
 use crate::connection::QueryEngine;
+use crate::replication::insert_order::InsertOrder;
 use crate::replication::source::unsupported_event;
 use crate::virtual_columns::VirtualColumns;
 
@@ -41,6 +42,8 @@ const BATCH_ROWS: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CopiedRows {
     Repeatable,
+    /// The rows of a table without a key were numbered in the order of their inserts.
+    NumberedInInsertOrder,
     Unrepeatable,
 }
 
@@ -63,6 +66,7 @@ pub(crate) struct SourceDdl {
     pub(crate) logging: SourceDdlLogging,
     /// Whether the source numbers rows with another increment or offset than 1.
     pub(crate) has_auto_increment_step: bool,
+    pub(crate) insert_order: InsertOrder,
 }
 
 /// A DDL statement that is logged if the log is on when it commits.
@@ -139,7 +143,7 @@ impl LoggedDdl {
             }
             _ => {
                 if let Some(change @ DefinitionChange { old: Some(old), new }) = change
-                    && self.may_differ_from_mysql(change, &session.variables)?
+                    && self.may_differ_from_mysql(change, &session.variables, false)?
                 {
                     let truncate = format!("TRUNCATE TABLE {}", qualified_name(&old.database, &old.name));
                     events.push(with_utf8_text(
@@ -177,8 +181,14 @@ impl LoggedDdl {
         let Some(change) = DefinitionChange::read(self, txn, engine)? else { return Ok(()) };
         let Some(old) = &change.old else { return Ok(()) };
         let numbers_rows = change.columns().any(|(before, column)| before.is_none() && column.auto_increment);
-        let may_differ = numbers_rows && source.has_auto_increment_step
-            || self.may_differ_from_mysql(&change, &engine.context.session.lock().variables)?;
+        let has_same_order = matches!(self.ddl, Ddl::Alter { planned_stamp, .. } if source.insert_order.is_known(planned_stamp));
+        let may_differ = {
+            let variables = &engine.context.session.lock().variables;
+            numbers_rows && source.has_auto_increment_step
+                || self.may_differ_from_mysql(&change, variables, has_same_order)?
+                || self.has_keywords(&["CONVERT", "TO"], variables.sql_mode())?
+                    && check_charset_conversion(&change).is_err()
+        };
         let rows = index_range(old.id, ROW_INDEX);
         if !may_differ
             || engine.store.begin(TxnOptions::default()).scan(&rows, false, 1, ReadMode::Snapshot)?.is_empty()
@@ -192,11 +202,12 @@ impl LoggedDdl {
     }
 
     /// Returns whether the ALTER TABLE may give other rows on MySQL. A replica then runs it on an empty table, and gets
-    /// the rows from the log.
+    /// the rows from the log. `has_same_order` says that both servers have inserted the rows in the same order.
     fn may_differ_from_mysql(
         &self,
         change: &DefinitionChange,
         variables: &SessionVariables,
+        has_same_order: bool,
     ) -> SqlResult<bool> {
         // KEY partitioning uses another hash function than MySQL.
         let truncates_partitions = self.actions().iter().any(|action| {
@@ -209,8 +220,13 @@ impl LoggedDdl {
         }
         match self.copied_rows {
             None => Ok(false),
-            Some(CopiedRows::Repeatable) => has_unrepeatable_expression(change, variables),
             Some(CopiedRows::Unrepeatable) => Ok(true),
+            Some(CopiedRows::NumberedInInsertOrder)
+                if !has_same_order || self.has_keywords(&["ORDER", "BY"], variables.sql_mode())? =>
+            {
+                Ok(true)
+            }
+            Some(_) => has_unrepeatable_expression(change, variables),
         }
     }
 }

@@ -19,10 +19,9 @@ use node_tables::column_conversion::{
 use node_tables::definition::TableDef;
 use node_tables::encoding::decode_row;
 
-use self::mysql_equivalence::{is_rebuild_repeatable, keeps_stored_values, numbering_index};
+use self::mysql_equivalence::{RebuildComparison, numbering_index};
 use super::DdlExecutor;
 use super::check_table::is_valid_for_type;
-use crate::binary_log::CopiedRows;
 use crate::dml::{current_time, row_in_time_zone};
 use crate::row_expressions::{RowExpressions, evaluate_on_row};
 use crate::rows::RowWriter;
@@ -55,7 +54,7 @@ impl DdlExecutor<'_> {
             || RowBatches::of_table(old.id),
             |index| RowBatches::in_index_order(old.id, index.id),
         );
-        let (mut number, mut is_repeatable) = (0, is_rebuild_repeatable(old, new, &sources));
+        let (mut number, mut comparison) = (0, RebuildComparison::new(old, new, &sources, self.strict));
         let zero_is_a_value = {
             let session = self.engine.context.session.lock();
             session.variables.sql_mode().contains(SqlMode::NO_AUTO_VALUE_ON_ZERO)
@@ -65,7 +64,7 @@ impl DdlExecutor<'_> {
             let mut converted = Vec::with_capacity(rows.len());
             for (_, row) in rows {
                 number += 1;
-                let row = decode_row(old, &row)?;
+                let (row, warnings) = (decode_row(old, &row)?, self.warnings.borrow().len());
                 let convert = |position: usize, column, type_change: &Option<Query>| {
                     let (value, mode) = (&row[position], (number, zeros));
                     match type_change {
@@ -87,8 +86,6 @@ impl DdlExecutor<'_> {
                             convert(*position, column, type_change)?
                         };
                         let is_missing = before.is_null() || value == Value::Int(0) && !zero_is_a_value;
-                        // MySQL reserves numbers in growing batches.
-                        is_repeatable &= !is_missing;
                         let value = if is_missing {
                             self.coerce_value(integer_value(largest + 1), column, (number, zeros))?
                         } else {
@@ -121,16 +118,14 @@ impl DdlExecutor<'_> {
                     }
                     rules.apply(self.engine, new, &mut cells, &shown, &mut fit)?;
                 }
-                is_repeatable &= keeps_stored_values((old, &row), (new, &cells), &sources);
+                comparison.add_row(&row, &cells, self.warnings.borrow().len() > warnings);
+                self.warnings.borrow_mut().truncate(WARNINGS_MAX);
                 converted.push(cells);
             }
             self.write_rows(new, &converted)?;
         }
-        // MySQL replaces some values that do not fit with others than Borealis does.
-        is_repeatable &= self.warnings.borrow().is_empty();
         if let Some(logged) = &mut self.logged {
-            logged.copied_rows =
-                Some(if is_repeatable { CopiedRows::Repeatable } else { CopiedRows::Unrepeatable });
+            logged.copied_rows = Some(comparison.verdict());
         }
         Ok(number as u64)
     }
@@ -195,17 +190,10 @@ impl DdlExecutor<'_> {
         }
         let mut warn = |level, error| match level {
             WarningLevel::Note => {}
-            _ => self.add_conversion_warning(error),
+            _ => self.warnings.borrow_mut().push(error),
         };
         ColumnConverter { strict: self.strict, row, zone: self.zone, zero_dates: zeros, warn: &mut warn }
             .convert(value, column)
-    }
-
-    fn add_conversion_warning(&self, error: SqlError) {
-        let mut warnings = self.warnings.borrow_mut();
-        if warnings.len() < WARNINGS_MAX {
-            warnings.push(error);
-        }
     }
 
     fn replace_null(&self, column: &ColumnDef) -> SqlResult<Value> {
@@ -218,7 +206,7 @@ impl DdlExecutor<'_> {
         if self.strict {
             return Err(error);
         }
-        self.add_conversion_warning(error);
+        self.warnings.borrow_mut().push(error);
         Ok(implicit_default(&column.ty))
     }
 
@@ -237,7 +225,7 @@ impl DdlExecutor<'_> {
         self.coerce_value(value, column, (row, AllowedZeroDates::ALL))
     }
 
-    fn write_rows(&mut self, table: &TableDef, rows: &[Vec<Value>]) -> SqlResult<()> {
+    pub(super) fn write_rows(&mut self, table: &TableDef, rows: &[Vec<Value>]) -> SqlResult<()> {
         self.catalog_session().owned_transaction(|txn| {
             let slot = SharedTxnState::default();
             slot.lock().txn = Some(txn);

@@ -17,9 +17,8 @@ fn conversion_expression(before: &ColumnDef, to: &ColumnType) -> Option<String> 
     let name = quote_identifier(&before.name);
     let (old, new) = (type_class(&before.ty), type_class(to));
     Some(match (&before.ty, to) {
-        (ColumnType::Bit(_), _)
-        | (ColumnType::Int { .. }, ColumnType::Enum { .. } | ColumnType::Set { .. }) => return None,
-        // A string gets the number as it is displayed.
+        (ColumnType::Bit(_), _) => return None,
+        // A string gets the number as it is displayed. An ENUM or a SET prefers a member with that name to a position.
         _ if old.is_number() && !new.is_number() && !new.is_temporal() => {
             format!("CONCAT({name})")
         }

@@ -21,9 +21,11 @@ use node_sql_types::name_case::fold_name;
 use node_tables::format_versions::SOURCE_IDENTITY;
 
 use super::Session;
+use super::replicated_statements::is_ignored_table;
 use crate::binary_log::SourceDdlLogging;
 use crate::connection::BindValues;
 use crate::dml::DmlExecutor;
+use crate::replication::insert_order::InsertOrder;
 use crate::replication::source::{
     Failure, SourceMessage, SourceStream, damaged_event, decoding, gtid_of, unsupported_event,
 };
@@ -86,6 +88,7 @@ pub(super) struct Applier<'a> {
     file: String,
     transaction: Option<SourceTransaction>,
     tables: HashMap<u64, MappedTable>,
+    insert_order: InsertOrder,
     batch_bytes: usize,
     batch_start: Instant,
     /// The number of complete transactions in the open commit.
@@ -130,6 +133,7 @@ impl<'a> Applier<'a> {
             is_progress_stored: true,
             transaction: None,
             tables: HashMap::new(),
+            insert_order: InsertOrder::default(),
             batch_bytes: 0,
             batch_start: Instant::now(),
             batched: 0,
@@ -478,13 +482,13 @@ impl<'a> Applier<'a> {
             Self::finish_progress(&mut after, self.current()?, applied);
         }
         let seconds = event.header().timestamp();
-        self.session.run_replicated_statement(query, text, seconds, &after, logging).map_err(
-            |mut error| {
+        self.session
+            .run_replicated_statement(query, text, seconds, &after, logging, &self.insert_order)
+            .map_err(|mut error| {
                 error.message =
                     format!("Error '{}' on query. Default database: '{}'", error.message, query.schema());
                 error
-            },
-        )?;
+            })?;
         // A statement that changes nothing, such as FLUSH PRIVILEGES, has not stored the progress.
         let stored = Progress::read(&mut *self.session.store.begin(Default::default()))?;
         self.is_progress_stored = stored.revision == after.revision + 1
@@ -511,8 +515,7 @@ impl<'a> Applier<'a> {
         }
         let [database, name] =
             [map.database_name(), map.table_name()].map(|name| fold_name(name.into_owned()));
-        // Amazon RDS logs the changes of its own tables, such as its heartbeat.
-        let table = if database == "mysql" && name.starts_with("rds_") {
+        let table = if is_ignored_table(&database, &name) {
             None
         } else {
             let table = self.session.schema_view().permanent_table(&database, &name)?;
@@ -535,7 +538,7 @@ impl<'a> Applier<'a> {
                 "Clear binlog_row_value_options on the source",
             ));
         }
-        self.current()?;
+        let connection = self.current()?.fingerprint.connection;
         self.open_transaction()?;
         let mapped =
             self.tables.get(&rows.table_id()).ok_or_else(|| damaged_event("rows have no table map"))?;
@@ -546,6 +549,8 @@ impl<'a> Applier<'a> {
         let view = self.session.schema_view();
         let executor = DmlExecutor::new(&self.session.engine, &view, BindValues::default());
         executor.lock_table_definition(&source.table)?;
+        let inserted_by = rows.columns_before_image().is_none().then_some(connection);
+        self.insert_order.record_change(&self.session.slot, &source.table, inserted_by)?;
         let mut last_found = None;
         let applied = source.for_each_row(rows, |before, after| {
             executor.apply_replicated_row(source, (before, after), &mut last_found)

@@ -6,8 +6,9 @@ use node_binlog_store::Progress;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::variables::AssignedValue;
-use node_sql_parser::ast::{EventSpec, VariableScope};
+use node_sql_parser::ast::{Command, DdlCommand, EventSpec, Statement, VariableScope};
 use node_sql_parser::lexer::{TokenKind, decode_statement, tokenize};
+use node_sql_parser::{parse, without_overrides};
 use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -20,11 +21,12 @@ use super::Session;
 use super::call::DiscardSink;
 use crate::binary_log::{SourceDdl, SourceDdlLogging};
 use crate::replication::deployment::Deployment;
+use crate::replication::insert_order::InsertOrder;
 use crate::replication::source::{damaged_event, unsupported_event};
 
 const ROW_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', timestamp = DEFAULT, lc_time_names = 'en_US', \
     sql_mode = '', autocommit = 1, transaction_isolation = 'READ-COMMITTED', transaction_read_only = 0, \
-    sql_require_primary_key = 0";
+    sql_require_primary_key = 0, sql_generate_invisible_primary_key = 0, innodb_strict_mode = 0";
 
 /// The statement of a source that the applier is running.
 pub(super) struct ReplicatedStatement {
@@ -41,6 +43,25 @@ fn uses_default_utf8mb4_collation(text: &str, mode: SqlMode) -> SqlResult<bool> 
         .filter(|token| !is(token, "DEFAULT"))
         .collect();
     Ok(tokens.windows(2).any(|pair| is(&pair[0], "utf8mb4") && !is(&pair[1], "COLLATE")))
+}
+
+/// Returns whether a source's changes of a table are ignored. Amazon RDS logs those of its own tables, such as its
+/// heartbeat. The time zones are built in.
+pub(super) fn is_ignored_table(database: &str, name: &str) -> bool {
+    database == "mysql" && (name.starts_with("rds_") || name.starts_with("time_zone"))
+}
+
+/// Recognizes the DDL with which `mysql_tzinfo_to_sql` loads the time zones.
+fn changes_ignored_table(text: &str, mode: SqlMode, default_database: &str) -> bool {
+    let (database, table) = match parse(text, mode) {
+        Ok((Statement::Command(command), _)) => match *command {
+            Command::Ddl(DdlCommand::Truncate(name)) => (name.database, name.table),
+            _ => return false,
+        },
+        Ok((Statement::AlterTable(name, _), _)) => name.into_parts(),
+        _ => return false,
+    };
+    is_ignored_table(if database.is_empty() { default_database } else { &database }, &table)
 }
 
 impl Session {
@@ -65,6 +86,7 @@ impl Session {
         seconds: u32,
         progress: &Progress,
         logging: SourceDdlLogging,
+        insert_order: &InsertOrder,
     ) -> SqlResult<()> {
         let settings = StatementSettings::decode(event.status_vars_raw());
         let settings = settings.ok_or_else(|| damaged_event("the settings of a statement are cut short"))?;
@@ -72,14 +94,15 @@ impl Session {
             progress: progress.clone(),
             logging,
             has_auto_increment_step: settings.has_auto_increment_step,
+            insert_order: insert_order.clone(),
         };
         let has_other_default =
             settings.utf8mb4_collation.is_some_and(|id| id != Collation::default().info().id);
         let invoker = self.adopt_event_settings(settings, seconds)?;
         let text = self.charsets().0.map_or_else(|| decode_statement(text), |charset| charset.decode(text));
-        if has_other_default
-            && uses_default_utf8mb4_collation(&text, self.context.session.lock().variables.sql_mode())?
-        {
+        let mode = self.context.session.lock().variables.sql_mode();
+        let text = without_overrides(&text, mode)?;
+        if has_other_default && uses_default_utf8mb4_collation(&text, mode)? {
             return Err(unsupported_event(
                 "a statement that depends on default_collation_for_utf8mb4",
                 "Run it here with COLLATE clauses, and skip it",
@@ -101,6 +124,7 @@ impl Session {
         self.replicated = None;
         self.run_as(&Account::default());
         match result {
+            Err(_) if changes_ignored_table(&text, mode, &event.schema()) => {}
             // If the account exists, MySQL changes nothing and logs the password in place of its hash.
             Err(error)
                 if error.code == 1827
@@ -163,6 +187,10 @@ impl Session {
             set("character_set_client", collation(client)?.info().charset.into())?;
             set("collation_connection", collation(connection)?.name().into())?;
             set("collation_server", collation(server)?.name().into())?;
+        }
+        // A MySQL 8.4 replica does not apply this restriction either.
+        if self.context.session.lock().variables.sql_mode().version().is_8_4() {
+            set("restrict_fk_on_non_standard_key", false.into())?;
         }
         let values = [
             ("foreign_key_checks", settings.checks_foreign_keys.map(Value::from)),

@@ -293,7 +293,10 @@ impl Binder<'_> {
         let principal = self.current_principal()?;
         let explainable =
             !matches!(statement, Statement::Explain(_)) || accesses.may_be_explained(&principal, false);
-        self.check_accesses(accesses, &principal, &principal)?;
+        // The applier repeats what the source has authorized, and may lack the definers of the source's views.
+        if principal.account != AccountName::default() {
+            self.check_accesses(accesses, &principal, &principal)?;
+        }
         if explainable {
             return Ok(());
         }
