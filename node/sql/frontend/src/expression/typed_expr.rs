@@ -280,8 +280,11 @@ impl TypedExpr {
         meta.stored_type = self.stored_type.clone();
         meta.coercibility = Some(self.coercibility);
         meta.length = matches!(self.ty, ColumnType::Int { .. }).then(|| self.max_chars());
-        // Clients treat TINYINT(1) as a boolean, so a value computed from one must lose its display width.
-        if let ColumnType::Int { width: width @ Some(_), unsigned: false, .. } = &mut meta.ty {
+        // Clients treat TINYINT(1) as a boolean. A column that is only passed on keeps its display width, and a
+        // computed value loses it.
+        if self.is_column() && matches!(self.ty, ColumnType::Int { width: Some(_), .. }) {
+            meta.length = None;
+        } else if let ColumnType::Int { width: width @ Some(_), unsigned: false, .. } = &mut meta.ty {
             (*width, meta.length) = (None, None);
             meta.stored_type.get_or_insert_with(|| self.ty.clone());
         }

@@ -160,3 +160,20 @@ fn explain_shows_a_sorted_update_as_one_table() {
         assert!(plan.contains(",t,") && plan.ends_with("Using filesort"), "{plan}");
     }
 }
+
+#[test]
+fn a_boolean_keeps_its_width_only_if_it_is_passed_on() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (a BOOL); CREATE VIEW v AS SELECT a FROM t");
+    for (sql, expected) in [
+        ("SELECT a FROM v", 1),
+        ("SELECT * FROM (SELECT a FROM t LIMIT 5) x", 1),
+        ("WITH c AS (SELECT DISTINCT a FROM v) SELECT c.a FROM t LEFT JOIN c ON FALSE ORDER BY 1", 1),
+        ("SELECT MAX(a) FROM v", 4),
+        ("SELECT (SELECT a FROM v)", 4),
+        ("SELECT * FROM (SELECT a FROM v UNION ALL SELECT a FROM v) x", 4),
+    ] {
+        let column = client.run(sql).columns.remove(0);
+        assert_eq!(column.length.unwrap_or(column.ty.protocol_length()), expected, "{sql}");
+    }
+}
