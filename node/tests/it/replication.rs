@@ -293,3 +293,31 @@ fn gtids_of_a_dump_are_stored_by_mysqls_rules_in_both_modes() {
         }
     }
 }
+
+#[test]
+fn replica_on_8_4_gets_the_exact_definitions() {
+    let source = PlaygroundFixture::up(&manifest(1), &[]);
+    let target = source.start_sibling(&format!("{}  engineVersion: \"8.4\"\n", manifest(1).yaml()), &[]);
+    let (mut writer, mut admin) = (source.connect("cluster"), target.connect("cluster"));
+    follow(&mut admin, &login_of(&source), &json!({ "after_gtids": "" }));
+    for sql in [
+        "SET GLOBAL log_bin_trust_function_creators = ON",
+        "CREATE TABLE t (session INT, n INT, KEY (n)) ROW_FORMAT=COMPRESSED KEY_BLOCK_SIZE=4",
+        "CREATE TABLE copy LIKE t",
+        "CREATE TABLE child (n INT, FOREIGN KEY (n) REFERENCES t (n))",
+        "ALTER TABLE t ADD body TEXT, COMPRESSION='zlib'",
+        "SET sql_generate_invisible_primary_key = ON; CREATE TABLE heap (n INT)",
+        "CREATE FUNCTION f() RETURNS INT MODIFIES SQL DATA RETURN 1",
+        "ALTER FUNCTION f COMMENT 'changed'",
+        "INSERT INTO t (session, n) VALUES (1, 1)",
+    ] {
+        run(&mut writer, sql);
+    }
+    require_equal_rows(&source, &target);
+    for object in ["TABLE t", "TABLE copy", "TABLE child", "TABLE heap", "FUNCTION f"] {
+        let [expected, found] = [&mut writer, &mut admin].map(|connection| {
+            connection.query::<Row, _>(format!("SHOW CREATE {object}")).expect("the definition")
+        });
+        assert_eq!(found, expected);
+    }
+}

@@ -70,6 +70,12 @@ const SESSION_CASES: &[(&str, &str, &str, &str)] = &[
     ("max_sp_recursion_depth", "1", "CALL recurse(1); SELECT 'done'", "done"),
     ("profiling", "1", "DO 1; SELECT COUNT(*) > 0 FROM information_schema.profiling", "1"),
     ("profiling_history_size", "0", "SET profiling = 1; DO 1; SHOW PROFILES", "no row"),
+    (
+        "sql_generate_invisible_primary_key",
+        "1",
+        "DROP TABLE IF EXISTS heap; CREATE TABLE heap SELECT 5 AS a; SELECT my_row_id FROM heap",
+        "1",
+    ),
     ("sql_mode", "'PIPES_AS_CONCAT'", "SELECT 1 || 2", "12"),
     ("sql_notes", "0", "DROP TABLE IF EXISTS missing; SELECT @@warning_count", "0"),
     ("sql_quote_show_create", "0", "SHOW CREATE DATABASE app", "app,CREATE DATABASE app /*!40100"),

@@ -11,6 +11,7 @@ mod altered_definition;
 mod check_table;
 mod collation_weights;
 mod events;
+mod exchange_partition;
 mod foreign_keys;
 mod key_columns;
 mod partitions;
@@ -53,7 +54,7 @@ use crate::innodb_limits::{RECORD_TOO_LARGE_WARNING, RowFormat, check_counts, ch
 use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
-pub(crate) use foreign_keys::{find_unique_key, renames_any_column};
+pub(crate) use foreign_keys::renames_any_column;
 pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.

@@ -7,7 +7,7 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::schema::event_schedule::EventDef;
-use node_sql_frontend::canonical_expression_text;
+use node_sql_frontend::{binary_default, canonical_expression_text};
 use node_sql_parser::ast::{RoleSelection, Show};
 use node_sql_parser::table_option_order;
 use node_sql_types::accounts::{AccountName, Privileges};
@@ -654,6 +654,17 @@ fn format_foreign_key(table: &TableDef, key: &ForeignKey) -> String {
     line
 }
 
+/// MySQL shows the bytes as a string if they are valid `utf8mb3`.
+fn format_binary_default(mut bytes: Vec<u8>, ty: &ColumnType) -> String {
+    if let ColumnType::Binary(length) = ty {
+        bytes.resize(bytes.len().max(*length as usize), 0);
+    }
+    match str::from_utf8(&bytes) {
+        Ok(text) if text.chars().all(|it| it.len_utf8() < 4) => quote_string(text),
+        _ => format!("0x{}", upper_hex(&bytes)),
+    }
+}
+
 fn format_column(table: &TableDef, column: &ColumnDef) -> String {
     let mut line = format!("  {} {}", quote_identifier(&column.name), column.ty);
     if let Some(collation) = column.ty.collation() {
@@ -680,17 +691,12 @@ fn format_column(table: &TableDef, column: &ColumnDef) -> String {
     let large = matches!(column.ty, ColumnType::Text { .. } | ColumnType::Blob(_));
     let default = match &column.default {
         _ if column.generated.is_some() => None,
+        _ if let Some(bytes) = binary_default(column) => Some(format_binary_default(bytes, &column.ty)),
         Some(ColumnDefault::Null) if column.nullable && !large => Some("NULL".to_owned()),
         Some(ColumnDefault::Literal(value)) if matches!(column.ty, ColumnType::Bit(_)) => {
             Some(format!("b'{:b}'", value.parse::<u64>().unwrap_or(0)))
         }
-        Some(ColumnDefault::Literal(value)) => Some(match column.ty {
-            ColumnType::Binary(length) => {
-                let missing = (length as usize).saturating_sub(value.len());
-                quote_string(&format!("{value}{}", "\0".repeat(missing)))
-            }
-            _ => quote_string(value),
-        }),
+        Some(ColumnDefault::Literal(value)) => Some(quote_string(value)),
         Some(ColumnDefault::CurrentTimestamp) => Some(current_timestamp(&column.ty)),
         Some(ColumnDefault::Expression(expression)) => {
             Some(format!("({})", canonical_expression_text(expression)))

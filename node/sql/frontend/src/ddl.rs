@@ -6,6 +6,9 @@ pub(crate) mod canonical_view;
 pub(crate) mod columns;
 pub(crate) mod constraint_names;
 pub(crate) mod events;
+mod exchange_partition;
+pub(crate) mod invisible_primary_key;
+pub(crate) mod parent_keys;
 pub(crate) mod partition_expression;
 pub(crate) mod stored_programs;
 pub(crate) mod table_validation;
@@ -23,7 +26,7 @@ use node_sql_catalog::schema::indexes::{
 use node_sql_functions::{Property, Volatility};
 use node_sql_parser::ast::{
     AlterAction, AlterItem, ColumnPosition, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec,
-    FunctionCall, IndexSpec, InsertKind, QualifiedName, Query, TableElement, TableOptions,
+    FunctionCall, IndexSpec, InsertKind, PartitionChange, QualifiedName, Query, TableElement, TableOptions,
     ViewOrProgramOptions,
 };
 use node_sql_parser::column_types::with_collation;
@@ -110,7 +113,7 @@ impl Binder<'_> {
     fn plan_new_table(&mut self, name: &TableName, create: CreateTable) -> SqlResult<Ddl> {
         self.check_table_options(&create.options, &name.table)?;
         let engine = create.options.engine.as_deref();
-        let has_foreign_keys =
+        let is_innodb =
             engine.is_none_or(|engine| !contains_ignore_case(engine, ENGINES_WITHOUT_FOREIGN_KEYS));
         let named = create.options.collation.resolve()?;
         let collation = named.map_or_else(|| self.database_collation(&name.database), Ok)?;
@@ -148,12 +151,14 @@ impl Binder<'_> {
             }
         }
         self.add_timestamp_defaults(&mut table.columns)?;
-        let select = create
+        let mut select = create
             .select
             .map(|(kind, query)| self.add_query_columns(&mut table, kind, &query))
             .transpose()?;
-        if !has_foreign_keys {
+        if !is_innodb {
             table.foreign_keys.clear();
+        } else if self.add_generated_primary_key(&mut table, &mut indexes)? {
+            select.iter_mut().flat_map(|select| &mut select.columns).for_each(|ordinal| *ordinal += 1);
         }
         for index in &indexes {
             let columns = self.functional_index_columns(&table, index)?;
@@ -350,7 +355,6 @@ impl Binder<'_> {
         let (collation, is_converted) = altered_collation(&table, &items)?;
         let mut actions = Vec::new();
         let mut keys = table.foreign_keys.clone();
-        let mut added = TableDef { database: table.database.clone(), ..TableDef::default() };
         let mut nulls = Vec::new();
         for item in items {
             match item {
@@ -374,7 +378,6 @@ impl Binder<'_> {
                 }
                 AlterItem::AddForeignKey(spec) => {
                     let (key, index) = build_foreign_key(spec, &table, &keys);
-                    added.foreign_keys.push(key.clone());
                     keys.push(key.clone());
                     actions.extend([AlterAction::AddIndex(index), AlterAction::AddForeignKey(key)]);
                 }
@@ -413,6 +416,12 @@ impl Binder<'_> {
                     actions
                         .push(AlterAction::SetDefault { column, default: self.normalize_default(&altered)? });
                 }
+                AlterItem::Action(AlterAction::Partitions(PartitionChange::Exchange {
+                    partition,
+                    table,
+                })) => {
+                    actions.push(self.bind_exchange_partition(partition, &table)?);
+                }
                 AlterItem::Action(action) => actions.push(resolve_dropped_constraint(&table, action)),
             }
         }
@@ -420,20 +429,29 @@ impl Binder<'_> {
             convert_table_charset(&table, collation, &mut actions);
         }
         self.add_altered_timestamp_defaults(&table, &mut actions)?;
+        self.protect_generated_primary_key(&table, &mut actions)?;
         check_modified_key_lengths(&table, &actions)?;
         check_primary_key(&table, &actions, &nulls)?;
-        added.checks.extend(actions.iter().filter_map(|action| match action {
-            AlterAction::AddCheck(check) if !check.name.is_empty() => Some(check.clone()),
-            _ => None,
-        }));
+        self.check_added_constraint_names(&table, &actions)?;
+        let actions = self.add_hidden_column_actions(&table, actions)?;
+        Ok(Ddl::Alter { table: table.table_name(), actions, planned_stamp: table_version_stamp(&table) })
+    }
+
+    fn check_added_constraint_names(&self, table: &TableDef, actions: &[AlterAction]) -> SqlResult<()> {
+        let mut added = TableDef { database: table.database.clone(), ..TableDef::default() };
+        for action in actions {
+            match action {
+                AlterAction::AddCheck(check) if !check.name.is_empty() => added.checks.push(check.clone()),
+                AlterAction::AddForeignKey(key) => added.foreign_keys.push(key.clone()),
+                _ => {}
+            }
+        }
         let own =
             |key: &ForeignKey| table.foreign_keys.iter().any(|k| k.name.eq_ignore_ascii_case(&key.name));
         if let Some(duplicate) = added.foreign_keys.iter().find(|key| own(key)) {
             return Err(SqlError::fk_dup_name(&duplicate.name));
         }
-        self.check_constraint_names_unique(&added, Some(table.id))?;
-        let actions = self.add_hidden_column_actions(&table, actions)?;
-        Ok(Ddl::Alter { table: table.table_name(), actions, planned_stamp: table_version_stamp(&table) })
+        self.check_constraint_names_unique(&added, Some(table.id))
     }
 
     /// Returns the hidden generated columns that a functional index needs and the table does not have yet.
@@ -642,11 +660,11 @@ fn build_foreign_key(
     let prefix = format!("{}_ibfk_", table.name);
     let numbers = others.iter().filter_map(|key| key.name.strip_prefix(&prefix)?.parse::<usize>().ok());
     let number = numbers.max().unwrap_or(0) + 1;
+    let name = spec.name.clone().or(spec.index_name);
     let mut key = ForeignKey { name: spec.name.unwrap_or_else(|| format!("{prefix}{number}")), ..spec.key };
     if key.parent_database.is_empty() {
         key.parent_database.clone_from(&table.database);
     }
-    let name = if key.name.starts_with(&prefix) { spec.index_name } else { Some(key.name.clone()) };
     let columns = key.columns.iter().map(|column| (column.clone(), None)).collect();
     (key, IndexSpec { name, columns, generated: true, ..IndexSpec::default() })
 }

@@ -18,7 +18,6 @@ use node_sql_parser::ast::{
 };
 use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::schema::ColumnDefault;
 use node_sql_types::schema::programs::ViewCheckOption;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use node_tables::column_conversion::implicit_default;
@@ -390,13 +389,11 @@ impl Binder<'_> {
         scope_table.source = self.output.accesses.insert_target();
         for (scope_column, column) in scope_table.columns.iter_mut().zip(&table.columns) {
             let value = match &column.default {
-                None | Some(ColumnDefault::Expression(_)) if column.nullable => {
-                    TypedExpr::literal(Value::Null, ColumnType::Null)
+                Some(_) if crate::default_expression(column).is_none() => {
+                    self.bind_column_default(column, &column.ty)?
                 }
-                None | Some(ColumnDefault::Expression(_)) => {
-                    TypedExpr::literal(implicit_default(&column.ty), column.ty.clone())
-                }
-                Some(_) => self.bind_column_default(column, &column.ty)?,
+                _ if column.nullable => TypedExpr::literal(Value::Null, ColumnType::Null),
+                _ => TypedExpr::literal(implicit_default(&column.ty), column.ty.clone()),
             };
             (scope_column.sql, scope_column.source) = (value.sql(), ColumnOrigin::Computed);
         }

@@ -318,7 +318,7 @@ impl Binder<'_> {
         let Some(column) = tables.find_map(|t| Some(t.columns[t.column(name)?].clone())) else {
             return Err(SqlError::no_default(name));
         };
-        if matches!(column.default, Some(ColumnDefault::Expression(_))) {
+        if crate::default_expression(&column).is_some() {
             return Err(SqlError::default_as_val_generated());
         }
         self.bind_column_default(&column, &value.ty)
@@ -350,8 +350,8 @@ impl Binder<'_> {
                 Ok(TypedExpr::new(sql!("my_now({})", fsp(ty)), ColumnType::DateTime(fsp(ty))))
             }
             Some(ColumnDefault::Expression(text)) => {
-                let expr = node_sql_parser::parse_expression_text(text)?;
-                self.bind_expr(&expr)
+                let value = self.bind_expr(&node_sql_parser::parse_expression_text(text)?)?;
+                Ok(if crate::default_expression(column).is_some() { value } else { value.cast(ty) })
             }
         }
     }

@@ -44,7 +44,10 @@ use mode::BindMode;
 use sql::sql;
 
 pub use ddl::canonical_expression::canonical_expression_text;
+pub use ddl::columns::{binary_default, default_expression};
 pub use ddl::constraint_names::ConstraintNames;
+pub use ddl::invisible_primary_key::has_generated_primary_key;
+pub use ddl::parent_keys::{find_unique_key, is_restricted_key, missing_unique_key_error};
 pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
 pub use ddl::stored_programs::{compile_routine, compile_trigger};
 pub use ddl::table_validation::{

@@ -9,6 +9,7 @@ use node_sql_types::schema::TableName;
 use node_tables::definition::TableDef;
 
 use super::binder::Binder;
+use super::ddl::parent_keys::missing_unique_key_error;
 use super::dml::table_ref_for;
 use super::privileges::AccessedObjects;
 
@@ -114,8 +115,16 @@ impl Binder<'_> {
                     let text = "Table does not support optimize on partitions. All partitions will be rebuilt and analyzed.";
                     vec![note(text), done]
                 }
-                (Ok(Some(_)), "optimize") => {
-                    vec![note("Table does not support optimize, doing recreate + analyze instead"), done]
+                (Ok(Some(table)), "optimize") => {
+                    let mut messages =
+                        vec![note("Table does not support optimize, doing recreate + analyze instead")];
+                    if self.is_parent_of_restricted_key(&table)? {
+                        messages.push(("error", missing_unique_key_error().message));
+                        messages.push(("status", "Operation failed".to_owned()));
+                    } else {
+                        messages.push(done);
+                    }
+                    messages
                 }
                 (Ok(Some(table)), "repair") if table.partitioning.is_none() => {
                     vec![note("The storage engine for the table doesn't support repair")]

@@ -5,6 +5,7 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
+use node_sql_frontend::has_generated_primary_key;
 use node_sql_parser::ast::{AccountChange, AccountSpec, AlterAction, EventSpec, OldPassword};
 use node_sql_parser::lexer::{Token, TokenKind, tokenize, without_version_conditions};
 use node_sql_parser::rewrite_for_replica;
@@ -73,7 +74,9 @@ impl LoggedDdl {
                 // An engine such as MyISAM drops its foreign keys, which InnoDB would enforce.
                 let has_dropped_keys = change.new.foreign_keys.is_empty()
                     && self.has_keywords(&["FOREIGN"], variables.sql_mode())?;
-                Ok(has_dropped_keys || self.needs_zone_name(Some(change), variables)?)
+                let has_generated_key = variables.is_enabled("sql_generate_invisible_primary_key")
+                    && has_generated_primary_key(&change.new);
+                Ok(has_dropped_keys || has_generated_key || self.needs_zone_name(Some(change), variables)?)
             }
             _ => Ok(false),
         }

@@ -207,12 +207,16 @@ impl DdlExecutor<'_> {
         if table.view.is_some() {
             return Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE"));
         }
-        let table = self.upgrade_linked_tables(table, actions)?;
         let request = AlterRequest::from_actions(actions);
+        if let Some(PartitionChange::Exchange { partition, table: other }) = request.partitions {
+            return self.exchange_partition(name, partition, other).map(|()| 0);
+        }
+        let table = self.upgrade_linked_tables(table, actions)?;
         let draft = apply_alter_actions(&table, &request.parts)?;
         self.validate_request(&table, &draft, &request)?;
         if !request.parts.is_empty() || !request.keys.is_empty() || request.partitions.is_some() {
             self.check_required_primary_key(&draft)?;
+            self.check_existing_unique_parent_keys(&table, &draft)?;
         }
         let replaced = table.columns.iter().any(|column| is_column_replaced(&column.name, &request.parts));
         let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));

@@ -5,10 +5,11 @@
 //! production. This module therefore reports what InnoDB would do, even for an empty table, regardless of
 //! what Borealis actually rebuilds.
 
+use node_sql_frontend::default_expression;
 use node_sql_parser::ast::AlterAction;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::schema::{ColumnDef, ColumnDefault};
+use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::ColumnType;
 use node_tables::definition::{IndexDef, TableDef};
 
@@ -218,8 +219,7 @@ impl Alteration<'_> {
 
     fn computes_stored_values(&self) -> bool {
         let is_computed = |column: &ColumnDef| {
-            column.generated.as_ref().is_some_and(|by| by.stored)
-                || matches!(column.default, Some(ColumnDefault::Expression(_)))
+            column.generated.as_ref().is_some_and(|by| by.stored) || default_expression(column).is_some()
         };
         self.added_columns().any(is_computed)
             || self.kept_columns().any(|(old, new)| old.generated != new.generated)

@@ -91,6 +91,10 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
         }
     }
     set_columns(&mut table, columns);
+    // MySQL reports a second AUTO_INCREMENT column before a second primary key.
+    if table.columns.iter().filter(|column| column.auto_increment).count() > 1 {
+        check_auto_increment(&table)?;
+    }
     keep_replaced_columns_indexed(old, &mut table, actions);
     rename_indexes(old, &mut table, actions)?;
     let added = actions.iter().filter_map(|action| match action {

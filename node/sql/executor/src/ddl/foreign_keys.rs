@@ -6,7 +6,7 @@ use std::sync::Arc;
 use node_schema_change::RowBatches;
 use node_sql_catalog::catalog::ReferencingForeignKey;
 use node_sql_catalog::schema::partitions::partitioning_columns;
-use node_sql_frontend::ConstraintNames;
+use node_sql_frontend::{ConstraintNames, find_unique_key, is_restricted_key, missing_unique_key_error};
 use node_sql_parser::ast::AlterAction;
 use node_sql_parser::identifiers::check_identifier_length;
 use node_sql_parser::referenced_column_names;
@@ -269,27 +269,30 @@ fn missing_in_parent_error(code: u16, what: &str, key: &ForeignKey) -> SqlError 
     )
 }
 
-/// Returns a unique index that consists of exactly these columns.
-pub(crate) fn find_unique_key<'t>(table: &'t TableDef, columns: &[String]) -> Option<&'t IndexDef> {
-    let columns = column_ordinals(table, columns);
-    table
-        .indexes
-        .iter()
-        .find(|index| index.unique && index.columns == columns && index.supports_foreign_key(&columns))
-}
-
 impl DdlExecutor<'_> {
-    fn requires_unique_parent_keys(&self) -> bool {
-        let variables = &self.engine.context.session.lock().variables;
-        variables.sql_mode().version().is_8_4() && variables.is_enabled("restrict_fk_on_non_standard_key")
-    }
-
     /// Applies the rule of MySQL 8.4 that a foreign key must reference a whole unique key.
     fn check_unique_parent_key(&self, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
-        match self.requires_unique_parent_keys() && find_unique_key(parent, &key.parent_columns).is_none() {
+        match is_restricted_key(key, parent, &self.engine.context.session.lock().variables) {
             true => Err(missing_in_parent_error(6125, "unique key", key)),
             false => Ok(()),
         }
+    }
+
+    /// MySQL 8.4 applies that rule to the existing keys whenever their parent table changes, and reports a dropped
+    /// index even if there never was one.
+    pub(super) fn check_existing_unique_parent_keys(&self, old: &TableDef, new: &TableDef) -> SqlResult<()> {
+        let children = self.children_of(old)?;
+        let own = new.foreign_keys.iter().filter(|key| references_table(key, old));
+        for key in children.iter().map(ReferencingForeignKey::key).chain(own) {
+            let mut renamed = key.clone();
+            ColumnRenameMap { old, new }
+                .rename_columns(&mut renamed.parent_columns, |name| SqlError::unknown_key_column(name))?;
+            self.check_unique_parent_key(&renamed, new).map_err(|_| {
+                find_unique_key(old, &key.parent_columns)
+                    .map_or_else(missing_unique_key_error, index_needed_by_foreign_key_error)
+            })?;
+        }
+        Ok(())
     }
 
     /// Checks the foreign keys that were created before their parent table, as happens when a dump is loaded.
@@ -342,14 +345,14 @@ impl DdlExecutor<'_> {
     }
 
     /// Checks the types on both sides of an existing foreign key. Without `foreign_key_checks`, the tables can be
-    /// converted to another collation one after the other, which a MySQL replica would refuse. A key that an earlier
-    /// release has left with incompatible types then also allows changes to other columns.
+    /// converted to another collation one after the other. A key that an earlier release has left with incompatible
+    /// types then also allows changes to other columns.
     fn check_changed_types(
         &self,
         (child, key, parent): (&TableDef, &ForeignKey, &TableDef),
         has_new_types: bool,
     ) -> SqlResult<()> {
-        let is_thorough = self.foreign_key_checks || child.is_logged;
+        let is_thorough = self.foreign_key_checks;
         if is_thorough || has_new_types { compare_types(child, key, parent, is_thorough) } else { Ok(()) }
     }
 
@@ -508,14 +511,16 @@ impl DdlExecutor<'_> {
             if let Some(index) = renamed.dropped_supporting_index(&columns, &key.parent_columns) {
                 return Err(index_needed_by_foreign_key_error(index));
             }
-            if let Some(index) = find_unique_key(old, &columns) {
-                self.check_unique_parent_key(key, new)
-                    .map_err(|_| index_needed_by_foreign_key_error(index))?;
-            }
             let has_new_types = key.parent_columns.iter().any(|name| renamed.has_new_type(name));
             self.check_changed_types((unchanged, key, new), has_new_types)?;
             key.parent_database.clone_from(&new.database);
             key.parent_table.clone_from(&new.name);
+            if old.table_name() != new.table_name() {
+                self.check_unique_parent_key(key, new)?;
+            } else if let Some(index) = find_unique_key(old, &columns) {
+                self.check_unique_parent_key(key, new)
+                    .map_err(|_| index_needed_by_foreign_key_error(index))?;
+            }
         }
         Ok((child.foreign_keys != unchanged.foreign_keys).then_some(child))
     }

@@ -31,7 +31,7 @@ use crate::connection::{BindValues, with_translate_context};
 use crate::rows::delete_row;
 
 /// Returns error 1505: the table is not partitioned.
-fn not_partitioned_error() -> SqlError {
+pub(super) fn not_partitioned_error() -> SqlError {
     SqlError::new(1505, "Partition management on a not partitioned table is not possible")
 }
 
@@ -249,7 +249,10 @@ impl DdlExecutor<'_> {
         let counted = matches!(new.rule.method, PartitionMethod::Hash | PartitionMethod::Key);
         match change {
             PartitionChange::Remove => return Ok(None),
-            PartitionChange::Repartition(_) | PartitionChange::Rebuild | PartitionChange::Truncate(_) => {
+            PartitionChange::Repartition(_)
+            | PartitionChange::Rebuild
+            | PartitionChange::Truncate(_)
+            | PartitionChange::Exchange { .. } => {
                 return Ok(Some(new));
             }
             PartitionChange::Drop(_) if counted => {

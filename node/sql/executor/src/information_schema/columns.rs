@@ -1,7 +1,7 @@
 //! The COLUMNS, STATISTICS and ST_GEOMETRY_COLUMNS system tables.
 
 use node_sql_catalog::catalog::TableStats;
-use node_sql_frontend::canonical_expression_text;
+use node_sql_frontend::{binary_default, canonical_expression_text};
 use node_sql_types::literals::upper_hex;
 use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::spatial_reference::SpatialReferenceSystem;
@@ -39,13 +39,16 @@ pub(super) fn column_key(table: &TableDef, ordinal: usize) -> &'static str {
 }
 
 pub(super) fn default_text(column: &ColumnDef) -> (Value, &'static str) {
+    if let Some(bytes) = binary_default(column) {
+        // MySQL shows only the bytes before the first zero.
+        let digits = upper_hex(bytes.split(|byte| *byte == 0).next().unwrap_or_default());
+        let is_empty = bytes.is_empty() && matches!(column.ty, ColumnType::VarBinary(_));
+        return (text(if is_empty { digits } else { format!("0x{digits}") }), "");
+    }
     match &column.default {
         None | Some(ColumnDefault::Null) => (Value::Null, ""),
         Some(ColumnDefault::Literal(value)) => match column.ty {
             ColumnType::Bit(_) => (text(format!("b'{:b}'", value.parse::<u64>().unwrap_or(0))), ""),
-            ColumnType::Binary(_) | ColumnType::VarBinary(_) => {
-                (text(format!("0x{}", upper_hex(value.as_bytes()))), "")
-            }
             _ => (text(value), ""),
         },
         Some(ColumnDefault::CurrentTimestamp) => (text(current_timestamp(&column.ty)), "DEFAULT_GENERATED"),

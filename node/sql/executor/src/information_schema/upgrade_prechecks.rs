@@ -7,7 +7,7 @@ use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::variables::{GlobalVariables, REMOVED_IN_8_4};
-use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
+use node_sql_frontend::{compile_routine, compile_trigger, find_unique_key, system_tables};
 use node_sql_parser::credentials::NATIVE_PLUGIN;
 use node_sql_parser::parse_program;
 use node_sql_parser::program_rules::ProgramKind;
@@ -20,7 +20,6 @@ use node_tables::definition::TableDef;
 
 use super::text;
 use super::views::resolve_view_columns;
-use crate::ddl::find_unique_key;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
@@ -117,8 +116,9 @@ impl Prechecks<'_> {
             let parent = self.catalog.permanent_table(&key.parent_database, &key.parent_table)?;
             if parent.is_some_and(|parent| find_unique_key(&parent, &key.parent_columns).is_none()) {
                 let advice = format!(
-                    "The foreign key of '{}' does not reference a whole unique key of '{}', so it cannot be created \
-                     again while restrict_fk_on_non_standard_key is on.",
+                    "The foreign key of '{0}' does not reference a whole unique key of '{1}'. While \
+                     restrict_fk_on_non_standard_key is on, the key cannot be created again, and ALTER TABLE, \
+                     OPTIMIZE TABLE and RENAME TABLE fail on '{1}'. Add a unique key or drop the foreign key.",
                     table.name, key.parent_table
                 );
                 self.add(

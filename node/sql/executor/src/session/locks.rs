@@ -12,7 +12,7 @@ use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, Metadata
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Ddl, Statement};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
-use node_sql_parser::ast::{AlterAction, LockStatement, LockedTable};
+use node_sql_parser::ast::{AlterAction, LockStatement, LockedTable, PartitionChange};
 use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::schema::TableName;
@@ -483,7 +483,11 @@ pub(super) fn ddl_targets(ddl: &Ddl) -> Vec<TableName> {
                 AlterAction::RenameTable(to) => Some(to.clone()),
                 _ => None,
             });
-            std::iter::once(table.clone()).chain(renamed).collect()
+            let exchanged = actions.iter().filter_map(|action| match action {
+                AlterAction::Partitions(PartitionChange::Exchange { table, .. }) => Some(table.clone()),
+                _ => None,
+            });
+            exchanged.chain([table.clone()]).chain(renamed).collect()
         }
         _ => Vec::new(),
     }

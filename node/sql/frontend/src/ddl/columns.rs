@@ -94,6 +94,32 @@ fn check_string_length(column: &mut ColumnDef, strict: bool) -> SqlResult<()> {
     Ok(())
 }
 
+/// Returns the bytes of a literal default that is not UTF-8. It is stored as a hexadecimal expression, without the
+/// parentheses that a default expression has.
+fn hexadecimal_default(column: &ColumnDef) -> Option<Vec<u8>> {
+    let Some(ColumnDefault::Expression(text)) = &column.default else { return None };
+    let digits = text.strip_prefix("0x")?;
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+}
+
+/// Returns the literal default of a BINARY or VARBINARY column. An earlier release may have accepted one that does not
+/// fit, which counts as an expression.
+pub fn binary_default(column: &ColumnDef) -> Option<Vec<u8>> {
+    let (ColumnType::Binary(length) | ColumnType::VarBinary(length)) = column.ty else { return None };
+    match &column.default {
+        Some(ColumnDefault::Literal(text)) => Some(text.as_bytes().to_vec()),
+        _ => hexadecimal_default(column).filter(|bytes| bytes.len() <= length as usize),
+    }
+}
+
+/// Returns the text of a column's `DEFAULT (expression)`.
+pub fn default_expression(column: &ColumnDef) -> Option<&str> {
+    match &column.default {
+        Some(ColumnDefault::Expression(text)) if binary_default(column).is_none() => Some(text),
+        _ => None,
+    }
+}
+
 /// Formats a default value with its scale and ZEROFILL padding.
 fn format_default_value(value: &Value, ty: &ColumnType) -> String {
     use ColumnType::{Double, Float};
@@ -156,7 +182,10 @@ impl Binder<'_> {
         column: &mut ColumnDef,
     ) -> SqlResult<()> {
         use ColumnType::{Binary, Char, VarBinary, VarChar};
-        if !matches!(column.ty, Char { .. } | VarChar { .. } | Binary(_) | VarBinary(_)) {
+        let is_encoded_member = matches!(column.ty, ColumnType::Enum { .. } | ColumnType::Set { .. })
+            && hexadecimal_default(column).is_some();
+        if !is_encoded_member && !matches!(column.ty, Char { .. } | VarChar { .. } | Binary(_) | VarBinary(_))
+        {
             return Ok(());
         }
         let (introducer, connection) = (written.introducer.as_deref(), self.input.collation.info().charset);
@@ -208,6 +237,12 @@ impl Binder<'_> {
                 return if is_ignored { Ok(None) } else { Err(SqlError::blob_cant_have_default(name)) };
             }
             Some(ColumnDefault::Literal(text)) => text,
+            _ if hexadecimal_default(column).is_some() && binary_default(column).is_none() => {
+                return Err(match column.ty.is_lob() {
+                    true => SqlError::blob_cant_have_default(name),
+                    false => SqlError::invalid_default(name),
+                });
+            }
             other => return Ok(other.clone()),
         };
         if let ColumnType::Enum { labels, collation } = &column.ty {

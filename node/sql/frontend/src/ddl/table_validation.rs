@@ -216,9 +216,7 @@ fn check_column_computed_earlier(
         _ if read.auto_increment => Err(owner.auto_increment_error()),
         _ if is_before => Ok(()),
         DdlExpressionContext::Generated(_) if computed => Err(SqlError::generated_column_non_prior()),
-        DdlExpressionContext::Default(column)
-            if computed || matches!(read.default, Some(ColumnDefault::Expression(_))) =>
-        {
+        DdlExpressionContext::Default(column) if computed || crate::default_expression(read).is_some() => {
             Err(SqlError::default_val_generated_non_prior(column))
         }
         _ => Ok(()),

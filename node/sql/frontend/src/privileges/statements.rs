@@ -440,6 +440,13 @@ impl Binder<'_> {
             AlterItem::Action(AlterAction::Partitions(
                 PartitionChange::Drop(_) | PartitionChange::Truncate(_),
             )) => principal.require_on_table(Privileges::DROP, table),
+            AlterItem::Action(AlterAction::Partitions(PartitionChange::Exchange {
+                table: other, ..
+            })) => {
+                let required = RENAME_FROM.union(RENAME_TO);
+                principal.require_on_table(required, table)?;
+                principal.require_on_table(required, &self.resolve_exchanged_table(other)?)
+            }
             AlterItem::AddColumn(..)
             | AlterItem::Modify(..)
             | AlterItem::AddForeignKey(_)

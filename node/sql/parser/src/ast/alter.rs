@@ -50,6 +50,11 @@ pub enum PartitionChange {
     Truncate(Vec<String>),
     Reorganize(Vec<String>, Vec<Partition>),
     Coalesce(usize),
+    /// EXCHANGE PARTITION … WITH TABLE. The parser leaves the database empty if the statement names none.
+    Exchange {
+        partition: String,
+        table: TableName,
+    },
     /// Rebuilds partitions. This has no effect, because partitioning does not affect how rows are stored.
     Rebuild,
 }

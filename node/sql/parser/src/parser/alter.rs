@@ -98,6 +98,10 @@ impl Parser<'_> {
         // A partitioning clause may follow without a comma.
         items.extend(self.parse_partition_change()?.map(AlterAction::Partitions).map(AlterItem::Action));
         if has_misplaced_partition_clause(&items) {
+            let is_exchange = |item: &AlterItem| {
+                matches!(item, AlterItem::Action(AlterAction::Partitions(PartitionChange::Exchange { .. })))
+            };
+            self.reject_if(items.iter().any(is_exchange))?;
             self.rewrite_from(self.at, Rewrite::Refuse("a partition clause together with other changes"));
         }
         Ok(Statement::AlterTable(table, items))

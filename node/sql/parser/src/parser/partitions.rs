@@ -173,8 +173,8 @@ impl Parser<'_> {
         if !self.is_word_at(1, "PARTITION") {
             return Ok(None);
         }
-        let unsupported = ["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR", "EXCHANGE", "DISCARD", "IMPORT"];
-        let supported = ["ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", "REBUILD"];
+        let unsupported = ["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR", "DISCARD", "IMPORT"];
+        let supported = ["ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", "REBUILD", "EXCHANGE"];
         let Some(word) = self.skip_any_keyword(&supported).or_else(|| self.skip_any_keyword(&unsupported))
         else {
             return Ok(None);
@@ -194,6 +194,13 @@ impl Parser<'_> {
                 let names = self.parse_list(Self::parse_identifier)?;
                 self.expect_word("INTO")?;
                 PartitionChange::Reorganize(names, self.parse_paren_list(Self::parse_partition_definition)?)
+            }
+            "EXCHANGE" => {
+                let partition = self.parse_identifier()?;
+                self.expect_word("WITH")?;
+                let table = self.parse_after_keyword("TABLE", Self::parse_table_name)?;
+                self.skip_any_keyword(&["WITH VALIDATION", "WITHOUT VALIDATION"]);
+                PartitionChange::Exchange { partition, table }
             }
             "REBUILD" => self.parse_partition_names().map(|_| PartitionChange::Rebuild)?,
             other => return Err(SqlError::unsupported(format!("{other} PARTITION"))),

@@ -59,6 +59,35 @@ fn foreign_keys_need_a_unique_key() {
 }
 
 #[test]
+fn parent_of_an_existing_key_without_a_unique_key_cannot_change() {
+    let old = TestServer::new();
+    old.client().run(
+        "CREATE TABLE p (id INT PRIMARY KEY, code INT, KEY (code)); \
+         CREATE TABLE c (code INT, FOREIGN KEY (code) REFERENCES p (code)); \
+         CREATE TABLE tree (id INT, v INT, up INT, PRIMARY KEY (id, v), FOREIGN KEY (up) REFERENCES tree (id))",
+    );
+    let mut client = upgrade(&old).client();
+    assert!(client.rows("OPTIMIZE TABLE p").ends_with("Operation failed"));
+    for (sql, expected) in [
+        ("ALTER TABLE p ADD size INT", 1553),
+        ("ALTER TABLE p COMMENT 'a', RENAME TO q", 1553),
+        ("CREATE INDEX i ON p (id, code)", 1553),
+        ("ALTER TABLE p RENAME TO q", 6125),
+        ("RENAME TABLE p TO q", 6125),
+        ("ALTER TABLE p DISABLE KEYS", 0),
+        ("ALTER TABLE c ADD size INT, RENAME TO d", 0),
+        ("ALTER TABLE tree ADD size INT", 1553),
+        ("RENAME TABLE tree TO bush", 0),
+        ("ALTER TABLE bush DROP FOREIGN KEY bush_ibfk_1", 0),
+        ("SET restrict_fk_on_non_standard_key = OFF; ALTER TABLE p ADD size INT", 0),
+        ("SET restrict_fk_on_non_standard_key = ON; ALTER TABLE p ADD UNIQUE (code)", 0),
+        ("ALTER TABLE p RENAME COLUMN code TO label; RENAME TABLE p TO q", 0),
+    ] {
+        assert_eq!(code(&mut client, sql), expected, "{sql}");
+    }
+}
+
+#[test]
 fn objects_that_no_longer_parse_can_be_shown_and_dropped() {
     let old = TestServer::new();
     let mut client = old.client();

@@ -99,7 +99,8 @@ fn alter_table_deletes_rows_only_with_their_partition() {
         ("COALESCE PARTITION 1", 1509),
         ("ADD UNIQUE (k)", 1503),
         ("DROP COLUMN id", 3855),
-        ("EXCHANGE PARTITION c WITH TABLE u", 1235),
+        ("EXCHANGE PARTITION c WITH TABLE u", 1146),
+        ("DISCARD PARTITION c TABLESPACE", 1235),
         // Existing rows must have a partition, so the partitioning stays unchanged.
         ("PARTITION BY LIST (id) (PARTITION x VALUES IN (1, 10))", 1526),
     ] {
