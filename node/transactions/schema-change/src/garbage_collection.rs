@@ -22,6 +22,10 @@ use crate::definitions::remove_table;
 /// Maximum total size of the keys deleted in one garbage collection transaction. It is small because storage
 /// nodes with a full disk refuse large transactions, even those that only delete.
 const GC_BATCH_MAX_BYTES: usize = 128 << 10;
+/// A range of this size gets a marker however few keys it has, because a marker frees its files without a compaction.
+const DEAD_RANGE_BYTES_MIN: usize = 2 << 20;
+/// MySQL's error code for a write that the storage nodes refuse.
+const ER_GET_ERRNO: u16 = 1030;
 
 /// Queues the keys of a table, or of one of its indexes, for [`CatalogSession::collect_garbage`].
 pub(crate) fn queue_for_deletion(txn: &mut dyn StoreTxn, keys: &KeysPendingDeletion) -> SqlResult<()> {
@@ -62,14 +66,17 @@ impl CatalogSession<'_> {
         let range =
             keys.index.map_or_else(|| table_range(keys.table), |index| index_range(keys.table, index));
         let marked_min = self.limits.dead_range_keys_min;
-        let key_count =
-            self.transaction(|txn| Ok(txn.scan(&range, false, marked_min, ReadMode::Latest)?.len()))?;
-        let needs_marker =
-            key_count == marked_min && self.instance.host.all_instances_support_format(DEAD_RANGES)?;
+        let (key_count, bytes) = self.transaction(|txn| {
+            let rows = txn.scan(&range, false, marked_min, ReadMode::Latest)?;
+            Ok((rows.len(), rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>()))
+        })?;
+        let can_mark = || self.instance.host.all_instances_support_format(DEAD_RANGES);
+        let mut needs_marker = (key_count == marked_min || bytes >= DEAD_RANGE_BYTES_MIN) && can_mark()?;
         if key_count > 0 && !needs_marker {
-            let mut rest = range.clone();
-            while let Some(next) = self.delete_batch(&rest)? {
-                rest.start = next;
+            match self.delete_range(range.clone()) {
+                // A disk that is too full for deletions still has room for a marker.
+                Err(error) if error.code == ER_GET_ERRNO && can_mark()? => needs_marker = true,
+                deleted => deleted?,
             }
         }
         self.transaction(|txn| {
@@ -96,6 +103,13 @@ impl CatalogSession<'_> {
                     None => Ok(txn.delete(key.clone())?),
                 }
             })?;
+        }
+        Ok(())
+    }
+
+    fn delete_range(&self, mut rest: KeyRange) -> SqlResult<()> {
+        while let Some(next) = self.delete_batch(&rest)? {
+            rest.start = next;
         }
         Ok(())
     }
