@@ -20,6 +20,12 @@ const RANGES_MAX: usize = 256;
 const PREFIX_BYTES: usize = 6;
 /// The keys of the catalog begin with table id 0.
 pub(crate) const CATALOG_PREFIX: [u8; 4] = [0; 4];
+/// The keys of the catalog rows that queue a dropped table or index for deletion begin with these bytes.
+pub const PENDING_DELETION_PREFIX: [u8; 5] = [0, 0, 0, 0, 4];
+/// The ID of the hidden table that holds the cluster's locks.
+pub const LOCKS_TABLE: u32 = 2;
+/// The ID of the hidden table that holds the binary log.
+pub const LOG_TABLE: u32 = 0xffff_fffd;
 /// If a large transaction has keys longer than this, its written keys are summarized in proportionally fewer
 /// ranges.
 const LONG_KEY_BYTES: usize = 128;
@@ -170,12 +176,29 @@ impl BulkPayload {
     }
 }
 
-/// Returns whether the writes only delete rows or change the catalog, as `DELETE`, `DROP` and `TRUNCATE` do.
-/// A storage node with a full disk still accepts these. A large transaction, whose writes are in its payload,
-/// does not qualify.
+/// Returns whether the writes add nothing to a user's table, as in `DELETE`, `DROP` and `TRUNCATE`. A storage node with
+/// a full disk still accepts these. A large transaction, whose writes are in its payload, does not qualify.
 pub fn frees_space(writes: &[Write]) -> bool {
+    !writes.is_empty() && writes.iter().all(|write| write.value.is_none() || is_system_key(&write.key))
+}
+
+/// Returns whether the writes may use the last part of a full disk, as the transactions of `DROP` and `TRUNCATE` do.
+/// `DELETE` and `CREATE` do not qualify, because enough of them would leave no room for a `DROP`.
+pub fn may_use_last_reserve(writes: &[Write]) -> bool {
+    let adds_catalog_row = |write: &Write| {
+        let is_new = write.base.is_none() || crate::purge::is_purge_floor_version(write.base);
+        is_new && write.value.is_some() && write.key.starts_with(&CATALOG_PREFIX)
+    };
+    let drops_keys = |write: &Write| write.key.starts_with(&PENDING_DELETION_PREFIX);
     !writes.is_empty()
-        && writes.iter().all(|write| write.value.is_none() || write.key.starts_with(&CATALOG_PREFIX))
+        && writes.iter().all(|write| is_system_key(&write.key))
+        && (writes.iter().any(drops_keys) || !writes.iter().any(adds_catalog_row))
+}
+
+fn is_system_key(key: &[u8]) -> bool {
+    [CATALOG_PREFIX, LOCKS_TABLE.to_be_bytes(), LOG_TABLE.to_be_bytes()]
+        .iter()
+        .any(|table| key.starts_with(table))
 }
 
 /// Returns the approximate encoded size of the writes and read checks.
@@ -206,6 +229,26 @@ mod tests {
         keys.iter()
             .map(|key| Write { key: Bytes::from((*key).to_owned()), base: None, value: value.clone() })
             .collect()
+    }
+
+    #[test]
+    fn only_drops_and_bookkeeping_may_use_the_last_reserve() {
+        let put =
+            |key: &[u8]| Write { key: Bytes::copy_from_slice(key), base: None, value: Some(Bytes::new()) };
+        let delete = |key: &[u8]| Write { value: None, ..put(key) };
+        let (definition, row) = (&[0, 0, 0, 0, 3][..], &[0, 0, 1, 0][..]);
+        let (log, lock) = (put(&LOG_TABLE.to_be_bytes()), put(&LOCKS_TABLE.to_be_bytes()));
+        let cases = [
+            ("INSERT", vec![put(row), log.clone()], (false, false)),
+            ("DELETE", vec![delete(row), log.clone()], (true, false)),
+            ("CREATE", vec![put(definition), log.clone()], (true, false)),
+            ("DROP", vec![delete(definition), put(&PENDING_DELETION_PREFIX), log], (true, true)),
+            ("LOCK TABLES", vec![lock], (true, true)),
+            ("a large transaction", vec![], (false, false)),
+        ];
+        for (name, writes, expected) in cases {
+            assert_eq!((frees_space(&writes), may_use_last_reserve(&writes)), expected, "{name}");
+        }
     }
 
     fn txn(keys: &[&str], large: bool) -> Txn {

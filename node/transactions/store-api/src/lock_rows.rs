@@ -6,7 +6,7 @@
 use crate::keys::{index_prefix, index_range, prefix_range};
 use crate::row_store::{Key, KeyRange};
 
-const LOCKS_TABLE_ID: u32 = 2;
+const LOCKS_TABLE_ID: u32 = node_core::txn::LOCKS_TABLE;
 
 const KIND_NAMED_QUEUE: u32 = 0;
 const KIND_TABLE_QUEUE: u32 = 1;

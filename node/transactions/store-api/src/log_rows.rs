@@ -1,11 +1,10 @@
 //! The hidden table that holds the binary log.
 
+pub use node_core::txn::LOG_TABLE;
 use node_sql_types::error::SqlError;
 
 use crate::row_store::{Key, KeyRange};
 
-/// The ID of the hidden table that holds the log.
-pub const LOG_TABLE: u32 = 0xffff_fffd;
 /// The indexes of the hidden table.
 #[derive(Clone, Copy)]
 pub enum Index {

@@ -17,7 +17,7 @@ use crate::format_versions;
 const KIND_NEXT_TABLE_ID: u8 = 1;
 const KIND_DATABASE: u8 = 2;
 const KIND_TABLE: u8 = 3;
-const KIND_GARBAGE: u8 = 4;
+const KIND_GARBAGE: u8 = node_core::txn::PENDING_DELETION_PREFIX[4];
 const KIND_PENDING: u8 = 5;
 const KIND_PROCEDURE: u8 = 6;
 const KIND_FUNCTION: u8 = 7;
