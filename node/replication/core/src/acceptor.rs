@@ -172,7 +172,7 @@ impl Acceptor {
         self.generations
     }
     /// Returns whether an undecided transaction has a vote, a promise or an accepted value here.
-    pub(crate) fn has_undecided_state(&self, txn: TxnId) -> bool {
+    pub fn has_undecided_state(&self, txn: TxnId) -> bool {
         self.txns.contains_key(&txn)
     }
     /// Returns the number of undecided transactions with state on this node.

@@ -23,7 +23,7 @@ use crate::coordinator::Millis;
 use crate::ids::{
     BulkPayloadId, Epoch, Seq, StorageId, TxnId, TxnOutcome, TxnStreamId, VersionVector, WriterSlot,
 };
-use crate::txn::{SharedTxn, estimated_encoded_size, frees_space};
+use crate::txn::{SharedTxn, estimated_encoded_size};
 use crate::wire::{EpochClosure, Membership, RecordedTxnOutcome, Reply, Request};
 
 pub(crate) const FETCH_MAX: usize = 1000;
@@ -37,9 +37,6 @@ pub(crate) const BEHIND_MIN_MS: Millis = 2_000;
 const GAP_CHECK_INTERVAL_MS: Millis = 500;
 /// Approximate size limit of a reply with transactions that are not applied yet.
 const UNAPPLIED_BYTES_MAX: usize = 4 << 20;
-/// How much a node with a full disk fetches into its emergency reserve. Transactions are applied in order, so
-/// without the last few that it refused, the node could not apply the deletions that free its space.
-pub(crate) const RESERVE_FETCH_BYTES_MAX: usize = 8 << 20;
 
 const _: () =
     assert!(BEHIND_MIN_MS < PEER_BACKOFF_MS, "the peer backoff must outlast the wait before a full copy");
@@ -96,8 +93,6 @@ pub(crate) struct CatchUpTracker {
     gaps: Vec<TxnId>,
     next_gap_check: Millis,
     next_id: u64,
-    /// Bytes fetched since the disk became full, except for transactions that free space.
-    pub(crate) reserve_used: usize,
 }
 
 impl CatchUpTracker {
@@ -113,7 +108,6 @@ impl CatchUpTracker {
             gaps: Vec::new(),
             next_gap_check: 0,
             next_id: 1,
-            reserve_used: 0,
         }
     }
     /// Records a peer's membership and progress.
@@ -256,8 +250,6 @@ impl CatchUpTracker {
         bodies: Vec<SharedTxn>,
         now: Millis,
     ) -> (Vec<Request>, bool) {
-        let needs_space = bodies.iter().filter(|body| !frees_space(&body.writes));
-        self.reserve_used += needs_space.map(|body| estimated_encoded_size(&body.writes, &[])).sum::<usize>();
         let mut bodies: HashMap<TxnId, SharedTxn> = bodies.into_iter().map(|body| (body.id, body)).collect();
         let mut useful = known_outcomes;
         useful.retain(|(txn, outcome)| *outcome == TxnOutcome::Abort || bodies.contains_key(txn));

@@ -39,7 +39,7 @@ mod tests;
 pub(crate) use scan::find_damage;
 
 /// Size of a segment, unless a single batch needs more.
-const SEGMENT_BYTES: u64 = 8 << 20;
+pub(crate) const SEGMENT_BYTES: u64 = 8 << 20;
 /// Write size for preallocation. The page cache keeps each write as one unit, and a later append has to scan
 /// the whole unit, so it is kept small.
 const FILL_BYTES: usize = 16 << 10;
@@ -148,6 +148,16 @@ impl AcceptLog {
             self.spares.push(spare);
         }
         Ok(())
+    }
+    /// Keeps one spare segment on a disk that is nearly full. Returns false if a flush would let the log delete
+    /// more segments.
+    pub(crate) fn shrink_spares(&mut self) -> Result<bool, AcceptLogError> {
+        while self.spares.len() > 1
+            && let Some(spare) = self.spares.pop()
+        {
+            std::fs::remove_file(&spare).map_err(file_error("remove", &spare))?;
+        }
+        Ok(self.segments.len() <= 1)
     }
     /// Returns the disk space used by all segments and spares.
     pub(crate) fn disk_bytes(&self) -> u64 {

@@ -1,5 +1,7 @@
 //! The applier thread, which applies decided transactions to the row store in batches, off the commit path.
 
+mod stall;
+
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
@@ -16,7 +18,6 @@ use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
 
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
-use crate::disk::{self, DiskSpace};
 use crate::format_versions::ROWS_FORMAT_WIRE_VERSION;
 use crate::inbox::DriverInput;
 use crate::node_context::StorageContext;
@@ -44,14 +45,8 @@ const THROTTLE_THRESHOLD_BYTES: usize = 64 << 20;
 const QUEUE_BYTES_MAX: usize = 512 << 20;
 /// The throttling delay when the queue is just below [`QUEUE_BYTES_MAX`].
 const THROTTLE_DELAY_MAX: Duration = Duration::from_millis(200);
-/// After a failed write, the row store is reopened once this much disk space is free (or 5 % of a small
-/// disk).
-const REOPEN_FREE_BYTES: u64 = 16 << 20;
-/// How many times the row store is reopened after an unexplained write failure, with disk space available,
-/// before the node exits.
-const REOPEN_TRIES_MAX: u32 = 3;
-/// Delay between attempts to reopen the row store.
-const REOPEN_PAUSE: Duration = Duration::from_secs(1);
+/// A row store that has no worker thread is reopened with one at most this often.
+const WORKER_RESUME_INTERVAL: Duration = Duration::from_secs(60);
 /// A huge transaction is written at low CPU priority only until this many bytes of later transactions are
 /// waiting, so that linearizable reads do not wait for an entire bulk load.
 const LOW_PRIORITY_BACKLOG_BYTES: usize = 64 << 20;
@@ -60,8 +55,7 @@ const LOW_PRIORITY_BACKLOG_BYTES: usize = 64 << 20;
 const BACKGROUND_NICE: i32 = 10;
 /// While a huge transaction is written, waiting reads that it does not affect are released at this interval.
 const READ_RELEASE_INTERVAL: Duration = Duration::from_millis(10);
-/// Delay before disk space reclamation is retried if this node is not a voting member of the volume or its
-/// free space is unknown.
+/// Delay before disk space reclamation is retried if this node is not a voting member of the volume.
 const RECLAIM_RETRY: Duration = Duration::from_secs(1);
 const STALLED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -340,13 +334,14 @@ impl ApplyQueue {
 /// Applies queued tasks until the queue is stopped and empty.
 ///
 /// A full disk does not stop the thread. Reads continue from the existing rows, and once there is disk space,
-/// the row store is reopened and the failed writes are repeated.
+/// the failed writes are repeated.
 pub(crate) fn run(
     shared: &StorageContext,
     rows: &RowStoreHandle,
     mut writer: RowWriter,
 ) -> Result<(), RowStoreError> {
     let (mut reclaimer, mut reclaim_at) = (Reclaimer::default(), Instant::now());
+    let mut resume_worker_at = Instant::now();
     while let Some(batch) = shared.apply_queue.next_task(reclaim_at, || shared.reads.has_waiting_reads()) {
         // Until the instances are upgraded too, the upgrade can be rolled back.
         writer
@@ -365,12 +360,30 @@ pub(crate) fn run(
             };
             match done {
                 Ok(()) => break,
-                Err(error) => match reopen_after_failure(shared, rows, writer, error, &batch, &mut tries)? {
-                    Some(reopened) => writer = reopened,
-                    // The unapplied transactions are in the accept log and are replayed at the next start.
-                    None => return Ok(()),
-                },
+                Err(error) => {
+                    match stall::reopen_after_failure(shared, rows, Some(writer), error, &batch, &mut tries)?
+                    {
+                        Some(reopened) => writer = reopened,
+                        // The unapplied transactions are in the accept log and are replayed at the next start.
+                        None => return Ok(()),
+                    }
+                }
             }
+        }
+        if matches!(batch, ApplyTask::Reclaim)
+            && resume_worker_at <= Instant::now()
+            && writer.can_resume_worker()
+        {
+            resume_worker_at = Instant::now() + WORKER_RESUME_INTERVAL;
+            writer = match rows.reopen(Some(writer), true) {
+                Ok(reopened) => reopened,
+                Err(error) => {
+                    match stall::reopen_after_failure(shared, rows, None, error, &batch, &mut tries)? {
+                        Some(reopened) => reopened,
+                        None => return Ok(()),
+                    }
+                }
+            };
         }
         if !matches!(batch, ApplyTask::Items(..)) {
             // Copying all rows from a peer may have moved the applied position backwards, so tell the reader
@@ -441,11 +454,22 @@ fn reclaim(
 ) -> Result<Duration, RowStoreError> {
     // Skip reclamation if this node is not a voting member: its rows are about to be replaced, or are being
     // compared with those of its peers to form a new volume.
-    let space = disk::space(&shared.config.data_dir).ok().filter(|_| shared.is_member());
-    let Some(space) = space else { return Ok(RECLAIM_RETRY) };
-    let (low, delivered) = (shared.low.lock().clone(), shared.delivered.lock().clone());
-    let (now, free_bytes, reserve_bytes) = (Instant::now(), space.free, space.reserve());
-    let conditions = SpaceReclaimInputs { now, low, delivered, free_bytes, reserve_bytes };
+    if !shared.is_member() {
+        if !writer.is_compacting()? {
+            writer.resume_compaction()?;
+        }
+        return Ok(RECLAIM_RETRY);
+    }
+    let headroom = shared.budget.measure();
+    let conditions = SpaceReclaimInputs {
+        now: Instant::now(),
+        low: shared.low.lock().clone(),
+        delivered: shared.delivered.lock().clone(),
+        free_bytes: headroom.free,
+        available_bytes: headroom.available,
+        reserve_bytes: headroom.reserve,
+        has_shortage: shared.budget.has_shortage(),
+    };
     let pause = reclaimer.step(writer, &shared.bulk_payloads, &conditions)?;
     publish_durable_position(shared, writer);
     Ok(pause)
@@ -603,67 +627,6 @@ fn apply_and_release_reads(
         add_to_counter(&shared.counters.rows_transactions, txns as u64);
     }
     Ok(())
-}
-
-/// Reopens the row store after a failed write, once there is disk space. Returns `None` if the node stops
-/// first. Returns the write error if it was not caused by a full disk, or if it persists although there is
-/// space.
-fn reopen_after_failure(
-    shared: &StorageContext,
-    rows: &RowStoreHandle,
-    writer: RowWriter,
-    mut error: RowStoreError,
-    batch: &ApplyTask,
-    tries: &mut u32,
-) -> Result<Option<RowWriter>, RowStoreError> {
-    let mut writer = Some(writer);
-    // Transactions that arrive during the wait but cannot be applied yet, because they or an earlier one need
-    // disk space.
-    let mut waiting = Vec::new();
-    // Starting to copy all rows from a peer discards the applied position and the memtable.
-    let resets_rows = matches!(batch, ApplyTask::BeginCopy(_));
-    let must_hold_items =
-        resets_rows || matches!(batch, ApplyTask::Items(items, _) if items.iter().any(is_huge_transaction));
-    loop {
-        let enough = |space: DiskSpace| space.free >= REOPEN_FREE_BYTES.min(space.total / 20);
-        let has_space = || disk::space(&shared.config.data_dir).map_or(true, enough);
-        *tries += 1;
-        // A failed background write does not report its cause, so assume that the disk was full.
-        let is_out_of_space =
-            error.is_disk_full() || error.is_poisoned() && (!has_space() || *tries <= REOPEN_TRIES_MAX);
-        if !is_out_of_space {
-            return Err(error);
-        }
-        let reason = shared.disk_full_message();
-        tracing::error!(error = %error_chain(&error), %reason, "this storage node cannot write its data files and is waiting for free disk space");
-        shared.set_stall_reason(Some(reason));
-        // Retry immediately the first time, because space may already have been freed.
-        let pause = if *tries == 1 { Duration::ZERO } else { REOPEN_PAUSE };
-        let end = Instant::now() + pause;
-        while Instant::now() < end || !has_space() {
-            let Some(items) = shared.apply_queue.poll_items() else { return Ok(None) };
-            waiting.extend(items);
-            // Keep applying to the memtable, up to the first huge transaction, so that reads see new commits.
-            if let Some(writer) = writer.as_mut().filter(|_| !must_hold_items) {
-                let small = waiting.iter().position(is_huge_transaction).unwrap_or(waiting.len());
-                apply_and_release_reads(shared, writer, &waiting[..small])?;
-                waiting.drain(..small);
-            }
-        }
-        match rows.reopen(writer.take()) {
-            Ok(writer) => {
-                let had = shared.applied.lock().clone();
-                if !resets_rows && !writer.applied().covers(&had) {
-                    let found = writer.applied().clone();
-                    return Err(RowStoreError::Regressed { had: Box::new(had), found: Box::new(found) });
-                }
-                add_to_counter(&shared.counters.rows_reopened, 1);
-                shared.apply_queue.requeue(waiting);
-                return Ok(Some(writer));
-            }
-            Err(reopen_error) => error = reopen_error,
-        }
-    }
 }
 
 #[cfg(test)]

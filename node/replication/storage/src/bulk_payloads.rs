@@ -30,13 +30,15 @@ use bytes::{Buf, Bytes};
 use node_core::coordinator::FRAGMENT_BYTES;
 use node_core::ids::{BulkPayloadId, Incarnation, TxnId, VersionVector};
 use node_core::txn::{SharedTxn, Txn, Write};
-use node_core::wire::{DecodeError, Wire, WireReader};
+use node_core::wire::{ChangeFeedItem, DecodeError, Wire, WireReader};
 use node_locks::{Condvar, Mutex};
 
 pub(crate) use self::file_writer::PayloadFileWriter;
 use self::key_set::PayloadKeySet;
 use crate::disk;
+use crate::disk_budget::DiskBudget;
 
+mod claims;
 mod file_writer;
 mod key_set;
 
@@ -79,6 +81,12 @@ pub enum BulkPayloadError {
     },
     #[error("the large-transaction data file {record} is missing")]
     Missing { record: BulkPayloadId },
+    #[error(
+        "its disk is full: a transaction needs {} MiB, and {} MiB are available; use smaller transactions, free some space, drop or truncate a table, or enlarge the disk",
+        .needed_bytes.div_ceil(1 << 20),
+        .available_bytes >> 20
+    )]
+    NoRoom { needed_bytes: u64, available_bytes: u64 },
 }
 
 impl BulkPayloadError {
@@ -118,6 +126,8 @@ struct BulkPayloadEntry {
     /// Whether the data is malformed or holds rows that the row store cannot store. Always false for data
     /// received before this process started, which has not been checked.
     invalid: bool,
+    /// The estimated size of the transaction's rows in the row store. Zero until space has been claimed.
+    stored_bytes: u64,
 }
 
 pub(crate) struct PayloadFragment {
@@ -125,6 +135,8 @@ pub(crate) struct PayloadFragment {
     pub(crate) total: u64,
     pub(crate) from: u64,
     pub(crate) bytes: Bytes,
+    /// Whether the transaction has committed, and this node is fetching it from a peer.
+    pub(crate) is_missed: bool,
 }
 
 /// Called after a fragment has been written, with the number of payload bytes stored so far.
@@ -149,6 +161,7 @@ pub(crate) struct BulkPayloadStore {
     retained: Mutex<VecDeque<BulkPayloadId>>,
     queue: Mutex<FragmentWriteQueue>,
     arrived: Condvar,
+    budget: Arc<DiskBudget>,
 }
 
 fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> BulkPayloadError {
@@ -163,6 +176,7 @@ impl BulkPayloadStore {
     pub(crate) fn open(
         dir: &Path,
         key_memory_max: Option<usize>,
+        budget: Arc<DiskBudget>,
     ) -> Result<BulkPayloadStore, BulkPayloadError> {
         std::fs::create_dir_all(dir).map_err(io_error("create the directory for", dir))?;
         let (mut entries, mut to_delete) = (HashMap::new(), Vec::new());
@@ -185,7 +199,7 @@ impl BulkPayloadStore {
         let queue = Mutex::new(FragmentWriteQueue { to_delete, ..FragmentWriteQueue::default() });
         let (dir, arrived) = (dir.to_owned(), Condvar::new());
         let rows_max = key_memory_max.map(|bytes| (bytes / BYTES_PER_INTENT) as u64);
-        Ok(BulkPayloadStore { dir, rows_max, entries, retained, queue, arrived })
+        Ok(BulkPayloadStore { dir, rows_max, entries, retained, queue, arrived, budget })
     }
 
     // ---- receiving ----
@@ -233,7 +247,7 @@ impl BulkPayloadStore {
     /// Writes a fragment of a large transaction's data if it directly follows the bytes already stored.
     /// Returns the number of bytes now stored.
     fn write_fragment(&self, fragment: &PayloadFragment) -> Result<u64, BulkPayloadError> {
-        let PayloadFragment { record, total, from, bytes } = fragment;
+        let PayloadFragment { record, total, from, bytes, .. } = fragment;
         let part = self.path(*record, "part");
         let (file, mut key_set, (upto, checksum, synced)) = {
             let mut entries = self.entries.lock();
@@ -265,7 +279,12 @@ impl BulkPayloadStore {
         let key_set = key_set.and_then(|mut key_set| key_set.push(&bytes).is_ok().then_some(key_set));
         let fits =
             key_set.as_ref().is_some_and(|key_set| key_set.is_storable(upto + bytes.len() as u64 == *total));
-        let written = self.append(&part, file, bytes, (upto, checksum, synced), *total);
+        let unparsed_bytes = total - upto - bytes.len() as u64;
+        let stored_bytes =
+            key_set.as_ref().map_or(*total, |key_set| key_set.estimate_stored_bytes(unparsed_bytes));
+        let written = self
+            .claim_space(fragment, stored_bytes)
+            .and_then(|()| self.append(&part, file, bytes, (upto, checksum, synced), *total));
         let complete = matches!(written, Ok((_, upto, ..)) if upto == *total);
         let mut entries = self.entries.lock();
         match written {
@@ -281,12 +300,14 @@ impl BulkPayloadStore {
                 entry.invalid |= !fits;
                 (entry.written_bytes, entry.checksum, entry.synced, entry.complete) =
                     (upto, checksum, synced, complete);
+                self.publish_claims(&entries);
                 Ok(upto)
             }
             Err(error) => {
                 // The transfer restarts from the beginning, so delete the partial file.
                 entries.remove(record);
                 drop(std::fs::remove_file(&part));
+                self.publish_claims(&entries);
                 Err(error)
             }
         }
@@ -435,10 +456,23 @@ impl BulkPayloadStore {
 
     // ---- retention ----
 
-    /// Records that a large transaction has committed and is queued for the row store.
-    pub(crate) fn mark_committed(&self, record: BulkPayloadId, txn: TxnId) {
-        if let Some(entry) = self.entries.lock().get_mut(&record) {
+    /// Records that the large transactions among these items have committed and are queued for the row store.
+    pub(crate) fn mark_all_committed(&self, items: &[ChangeFeedItem]) {
+        for item in items {
+            if let ChangeFeedItem::Commit(txn) = item
+                && let Some(bulk) = &txn.bulk
+            {
+                self.mark_committed(bulk.record, txn.id);
+            }
+        }
+    }
+    fn mark_committed(&self, record: BulkPayloadId, txn: TxnId) {
+        let mut entries = self.entries.lock();
+        if let Some(entry) = entries.get_mut(&record) {
             entry.state = BulkPayloadState::Committed(txn);
+            // A payload from before the restart has not been parsed.
+            entry.stored_bytes = entry.stored_bytes.max(entry.total);
+            self.publish_claims(&entries);
         }
     }
     /// Records that the row store is durable up to `applied`. The data files of the large transactions up to
@@ -457,6 +491,7 @@ impl BulkPayloadStore {
                 retained.push_back(*record);
             }
         }
+        self.publish_claims(&entries);
         let bytes = |record: &BulkPayloadId| entries.get(record).map_or(0, |entry| entry.total);
         let mut all: u64 = retained.iter().map(bytes).sum();
         let mut to_delete = Vec::new();
@@ -526,6 +561,7 @@ impl BulkPayloadStore {
     }
     fn remove(&self, record: BulkPayloadId, entries: &mut HashMap<BulkPayloadId, BulkPayloadEntry>) {
         let Some(entry) = entries.remove(&record) else { return };
+        self.publish_claims(entries);
         let path = self.path(record, if entry.complete { "rec" } else { "part" });
         match mark_for_deletion(&path) {
             Ok(path) => self.queue.lock().to_delete.push(path),
@@ -643,6 +679,7 @@ impl BulkPayloadEntry {
             file: None,
             key_set: None,
             invalid: false,
+            stored_bytes: 0,
         }
     }
     fn complete(total: u64) -> BulkPayloadEntry {

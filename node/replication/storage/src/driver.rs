@@ -1,6 +1,8 @@
 //! The driver: passes all queued work to `node_core::state_machine` and performs the resulting actions. One
 //! write to the accept log makes a whole batch durable. [`crate::inbox`] decides which thread runs a batch.
 
+mod disk_space;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,19 +13,19 @@ use node_core::connected_instances::ConnectedInstances;
 use node_core::ids::{BulkPayloadId, ConnectionId, Key, KeyVersion, StorageId, VersionVector};
 use node_core::membership::{DiskGeneration, DiskGenerations};
 use node_core::state_machine::{
-    self, DiskSpaceState, StorageAction, StorageBatchContext, StorageLogEvent, StorageStateMachine,
+    self, StorageAction, StorageBatchContext, StorageLogEvent, StorageStateMachine,
 };
 use node_core::txn::SharedTxn;
 use node_core::wire::{ChangeFeedItem, Membership, Reply, Request, Vote, Wire, WireWriter};
 use node_locks::Mutex;
 
 use crate::accept_log::{AcceptLog, AcceptLogError};
+use crate::admission::DiskAdmission;
 use crate::applier::ApplyTask;
 use crate::base_backup;
-use crate::bulk_payloads::{self, BulkPayloadError, BulkPayloadStore, PayloadFragment};
+use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore, PayloadFragment};
 use crate::connection::Connection;
 use crate::damage;
-use crate::disk;
 use crate::inbox::{CheckpointCallback, CheckpointError, DriverInput};
 use crate::membership::{self, MembershipError, NodeIdentity};
 use crate::node_context::{AcceptorStatus, StorageContext};
@@ -32,13 +34,7 @@ use crate::reads::{error_chain, send_transaction_bodies};
 use crate::rows::{RowStoreError, RowStoreHandle};
 use crate::status::add_to_counter;
 
-/// How often the data files of large transactions that are no longer in use are deleted.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 const PUBLISH_DELAY: Duration = Duration::from_millis(50);
-const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// On a nearly full disk, transactions that free space are still accepted until the free space falls below
-/// the reserved amount divided by this number.
-const RESERVE_DIVISOR: u64 = 8;
 /// Initial capacity for one batch's replies to a connection, which is enough for a few votes.
 const REPLY_BYTES: usize = 512;
 
@@ -251,6 +247,7 @@ pub(crate) struct StorageDriver {
     /// The buffer for the actions being performed, kept to reuse its allocation.
     spare_actions: Vec<StorageAction>,
     outgoing: OutgoingReplies,
+    admission: DiskAdmission,
     disk_full: Option<String>,
     disk_checked: Option<Instant>,
     swept_at: Instant,
@@ -271,6 +268,7 @@ impl StorageDriver {
         let generations = state_machine.acceptor().generations();
         StorageDriver {
             node: NodeContext { rows, shared: shared.clone() },
+            admission: DiskAdmission::new(shared.budget.clone()),
             shared,
             identity,
             state_machine,
@@ -300,7 +298,8 @@ impl StorageDriver {
         let now = Instant::now();
         self.unpublished |= !work.is_empty();
         self.refresh_state(now);
-        for work in work.drain(..) {
+        for mut work in work.drain(..) {
+            self.admit(&mut work);
             self.handle_message(work);
         }
         self.log_copy_progress(now);
@@ -317,41 +316,9 @@ impl StorageDriver {
         Ok(())
     }
 
-    /// Deletes unused data files of large transactions and checks disk space when these are due, then passes
-    /// the other threads' progress to the state machine.
+    /// Checks the disk space if that is due, and passes the other threads' progress to the state machine.
     fn refresh_state(&mut self, now: Instant) {
-        if self.swept_at + SWEEP_INTERVAL <= now {
-            self.swept_at = now;
-            self.shared.bulk_payloads.delete_unused_payloads(
-                || self.state_machine.acceptor().referenced_payloads(),
-                bulk_payloads::IDLE_TIMEOUT,
-            );
-        }
-        if self.disk_checked.is_none_or(|at| at + DISK_CHECK_INTERVAL <= now) {
-            self.disk_checked = Some(now);
-            // If the free space is unknown, assume that the disk is not full. A write will fail if it is.
-            let space = disk::space(&self.shared.config.data_dir).ok();
-            let full = space.as_ref().is_some_and(|space| space.free < space.reserve());
-            let reserve = space.is_some_and(|space| space.free >= space.reserve() / RESERVE_DIVISOR)
-                && self.shared.stall_reason.lock().is_none();
-            let (stage, archived) =
-                (*self.shared.purge_stage.lock(), self.shared.archive.lock().received(now));
-            self.state_machine.set_disk_space_state(DiskSpaceState {
-                stage,
-                archived,
-                reserve_available: reserve,
-            });
-            *self.shared.delivered.lock() = self.state_machine.deletable_history_position();
-            if full != self.disk_full.is_some() {
-                tracing::warn!(full, "this storage node's disk became full or has free space again");
-            }
-            self.disk_full = full.then(|| self.shared.disk_full_message());
-            if let (false, Some(log)) = (full, &mut self.log)
-                && let Err(error) = log.reserve_spare_segment()
-            {
-                tracing::warn!(error = %error_chain(&error), "cannot preallocate a spare write-ahead log file");
-            }
-        }
+        self.check_disk_if_due(now);
         let (applied, durable) = (self.shared.applied.lock().clone(), self.shared.durable.lock().clone());
         let stuck = || self.shared.stall_reason.lock().clone();
         let write_error = self.disk_full.clone().or_else(stuck);
@@ -479,7 +446,7 @@ impl StorageDriver {
                 };
                 self.shared
                     .bulk_payloads
-                    .push(PayloadFragment { record, total, from, bytes }, Box::new(done));
+                    .push(PayloadFragment { record, total, from, bytes, is_missed: true }, Box::new(done));
             }
             StorageAction::PersistMembership(membership, generation) => {
                 self.store_membership(membership, generation)
@@ -521,12 +488,7 @@ impl StorageDriver {
     }
 
     fn publish_to_feed(&mut self, items: Vec<ChangeFeedItem>) {
-        for item in &items {
-            let ChangeFeedItem::Commit(txn) = item else { continue };
-            if let Some(bulk) = &txn.bulk {
-                self.shared.bulk_payloads.mark_committed(bulk.record, txn.id);
-            }
-        }
+        self.shared.bulk_payloads.mark_all_committed(&items);
         self.shared.feed.push(&self.shared, items);
     }
 
@@ -611,6 +573,8 @@ impl StorageDriver {
         }
         let mut log_records = self.state_machine.segment_header();
         log_records.extend(pending.iter().cloned());
+        // The segment may take new space.
+        self.disk_checked = None;
         log.start_segment(&log_records).map(Some)
     }
 

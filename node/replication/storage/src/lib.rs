@@ -14,6 +14,7 @@
 
 mod accept_log;
 pub mod address_hints;
+mod admission;
 mod applier;
 mod archiver;
 mod backup_transfer;
@@ -25,6 +26,7 @@ mod config;
 mod connection;
 mod damage;
 mod disk;
+mod disk_budget;
 mod driver;
 mod feed;
 mod format_versions;

@@ -286,7 +286,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<RecoveredStora
     let handle = RowStoreHandle::new(store);
     let mut acceptor = Acceptor::new(quorum);
     let claims_max = (config.mode == ClusterMode::MultiMaster).then(|| memory::memory_limit_fraction(2, 16));
-    let records = Arc::new(BulkPayloadStore::open(&dir.join("records"), claims_max)?);
+    let records = Arc::new(BulkPayloadStore::open(&dir.join("records"), claims_max, writer.budget())?);
     let mut rows = AcceptorRows::new(handle.clone(), records.clone());
     let applied_before = writer.reached().clone();
     let mut unapplied = UnappliedTransactions::default();
@@ -331,6 +331,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<RecoveredStora
     acceptor.on_rows_applied(&applied);
     acceptor.prune_applied_versions(&mut rows);
     rows.take_error()?;
+    records.mark_durable(writer.durable());
     let shared = StorageContext::new(config, started, membership, &writer, records, stop);
     let shared = Arc::new(shared);
     if unapplied.disk_full {
@@ -526,6 +527,7 @@ impl AcceptLogReplay<'_> {
         for action in actions {
             if let AcceptorAction::Feed(items) = action {
                 large |= items.iter().any(|item| payload_bytes(item) > 0);
+                self.records.mark_all_committed(&items);
                 self.items.extend(items);
             }
         }

@@ -16,6 +16,7 @@ use crate::applier::ApplyQueue;
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::config::StorageConfig;
 use crate::disk;
+use crate::disk_budget::DiskBudget;
 use crate::feed::SharedChangeFeed;
 use crate::inbox::Inbox;
 use crate::instance_connections::InstanceConnections;
@@ -82,6 +83,7 @@ pub(crate) struct StorageContext {
     pub(crate) feed: SharedChangeFeed,
     pub(crate) reads: ReaderPool,
     pub(crate) bulk_payloads: Arc<BulkPayloadStore>,
+    pub(crate) budget: Arc<DiskBudget>,
     pub(crate) apply_queue: ApplyQueue,
     /// Committed writes that the row store could not store.
     pub(crate) quarantine: Quarantine,
@@ -139,6 +141,7 @@ impl StorageContext {
             feed: SharedChangeFeed::new(applied.clone()),
             reads,
             bulk_payloads,
+            budget: rows.budget(),
             apply_queue: ApplyQueue::default(),
             quarantine: rows.quarantine(),
             stall_reason: Mutex::new(None),

@@ -65,7 +65,8 @@ fn replay_change_log(source: &RestoreSource, work: &Path, into: &Path) -> Result
     ignore_not_found(std::fs::remove_dir_all(work)).map_err(unusable)?;
     source.base_backup.restore_files(work)?;
     let (_store, mut writer) = RowStore::open(&work.join("rows"))?;
-    let records = BulkPayloadStore::open(&link_bulk_payloads(source, work).map_err(unusable)?, None)?;
+    let records =
+        BulkPayloadStore::open(&link_bulk_payloads(source, work).map_err(unusable)?, None, writer.budget())?;
     for chunk in &source.chunks {
         for entry in source.read_entries(chunk)? {
             let ChunkEntry::Items(items) = entry else { continue };

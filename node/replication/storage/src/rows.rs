@@ -17,6 +17,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::{Bytes, BytesMut};
 use fjall::compaction::Leveled;
@@ -30,6 +31,7 @@ use node_locks::RwLock;
 
 use crate::bulk_payloads::BulkPayloadError;
 use crate::disk;
+use crate::disk_budget::DiskBudget;
 use crate::format_versions::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 
 mod backup_files;
@@ -40,6 +42,7 @@ mod dead_ranges;
 mod digest;
 mod export;
 mod handle;
+mod ingestion;
 mod journal;
 mod keys;
 mod memtable;
@@ -190,6 +193,10 @@ pub(crate) struct RowStore {
     meta: Keyspace,
     memtable: Memtable,
     purged: Arc<PurgeState>,
+    budget: Arc<DiskBudget>,
+    /// Whether fjall has its thread for compactions. See [`ingestion`].
+    has_worker: bool,
+    has_postponed_compaction: Arc<AtomicBool>,
 }
 
 /// A batch of decided transactions for a subscriber that is behind, read from disk or memory in an order in
@@ -199,22 +206,32 @@ pub(crate) type Backlog = (Vec<ChangeFeedItem>, VersionVector);
 impl RowStore {
     /// Opens the row store in `path`, creating it if necessary.
     pub(crate) fn open(path: &Path) -> Result<(RowStore, RowWriter), RowStoreError> {
-        RowStore::open_with_memtable(path, None)
+        let budget = Arc::new(DiskBudget::new(path));
+        // A disk that is mostly free has room for any compaction.
+        let is_roomy = disk::space(path).map_or(true, |space| space.free > space.total / 2 + space.reserve());
+        let mut store = RowStore::open_with_memtable(path, None, budget.clone(), is_roomy)?;
+        if !is_roomy && store.all_compactions_fit() {
+            drop(store);
+            store = RowStore::open_with_memtable(path, None, budget, true)?;
+        }
+        Ok((store.clone(), RowWriter::new(store)?))
     }
-    /// Like [`RowStore::open`], but keeps an existing memtable.
+    /// Opens the files, which deletes those that were never finished. An existing memtable is kept.
     fn open_with_memtable(
         path: &Path,
         memory: Option<Memtable>,
-    ) -> Result<(RowStore, RowWriter), RowStoreError> {
+        budget: Arc<DiskBudget>,
+        has_worker: bool,
+    ) -> Result<RowStore, RowStoreError> {
         journal::trim_through_last_clear(path).map_err(|error| store_error("open", path)(error.into()))?;
         let purged = Arc::new(PurgeState::default());
-        let filtered = purged.clone();
+        let (filtered, filter_budget) = (purged.clone(), budget.clone());
         let db = Database::builder(path)
             .with_compaction_filter_factories(Arc::new(move |name| {
-                compaction_filter::for_keyspace(name, &filtered)
+                compaction_filter::for_keyspace(name, &filtered, &filter_budget)
             }))
             .cache_size(CACHE_BYTES)
-            .worker_threads(1)
+            .worker_threads_unchecked(usize::from(has_worker))
             // Do not compress the journal: it is short-lived, and every storage node would repeat the same
             // work.
             .journal_compression(fjall::CompressionType::None)
@@ -235,8 +252,12 @@ impl RowStore {
             meta: keyspace("meta", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
             memtable: memory.clone().unwrap_or_default(),
             purged,
+            budget,
+            has_worker,
+            has_postponed_compaction: Arc::default(),
             db,
         };
+        store.sync_keyspace_names()?;
         let format = store.check_format()?;
         if memory.is_none() {
             let complete_from = store.read_meta(META_COMPLETE_FROM, "vector of complete versions")?;
@@ -246,8 +267,7 @@ impl RowStore {
         }
         store.load_index_trees()?;
         store.load_purge_state(format)?;
-        let writer = RowWriter::new(store.clone())?;
-        Ok((store, writer))
+        Ok(store)
     }
     /// Fails if the row store's format version is newer than this build supports. Otherwise records the
     /// format version and returns it.
@@ -289,6 +309,9 @@ impl RowStore {
         value
             .map(|value| decode("row version", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]))
             .transpose()
+    }
+    pub(crate) fn budget(&self) -> Arc<DiskBudget> {
+        self.budget.clone()
     }
     /// Returns the list of committed writes that could not be stored.
     pub(crate) fn quarantine(&self) -> Quarantine {
@@ -423,6 +446,11 @@ impl RowStore {
     /// Returns the version vector of the transactions that have been applied and flushed to disk.
     fn durable_version_vector(&self) -> Result<VersionVector, RowStoreError> {
         self.read_meta(META_APPLIED, "applied vector")
+    }
+
+    /// Makes the directories of new keyspaces durable, which fjall does not do.
+    fn sync_keyspace_names(&self) -> Result<(), RowStoreError> {
+        disk::sync_dir(&self.path.join("keyspaces")).map_err(|error| self.store_error("sync")(error.into()))
     }
 
     fn sync(&self) -> Result<(), RowStoreError> {

@@ -287,7 +287,11 @@ fn dispatch_request(
             }
         }
         Request::Piece { record, total, from, bytes } => {
-            handle_payload_fragment(shared, connection, PayloadFragment { record, total, from, bytes });
+            handle_payload_fragment(
+                shared,
+                connection,
+                PayloadFragment { record, total, from, bytes, is_missed: false },
+            );
         }
         Request::Forget(record) => shared.bulk_payloads.discard(record),
         Request::Pull { record, from } => {
@@ -365,6 +369,9 @@ fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>
             // decided. It still accepts other transactions.
             Err(error @ BulkPayloadError::TooManyRows { .. }) => {
                 Reply::Refused { reason: format!("storage node {id}: {error}") }
+            }
+            Err(error @ BulkPayloadError::NoRoom { .. }) => {
+                Reply::Unheld { record, reason: format!("storage node {id}: {error}") }
             }
             Err(error) => {
                 tracing::error!(error = %error_chain(&error), "failed to write the data of a large transaction to disk");

@@ -30,6 +30,10 @@ const PURGE_AGE: Duration = Duration::from_secs(10);
 /// [`RECORD_BYTES_MIN`] bytes of them are always kept.
 const RECORD_AGE: Duration = Duration::from_secs(60);
 const RECORD_BYTES_MIN: u64 = 4 << 20;
+/// After the disk has been full for this long, stored transactions no longer wait for an unavailable peer or archive.
+const UNDELIVERED_AGE: Duration = Duration::from_secs(30);
+/// While space is low, a search for garbage that has freed too little is repeated at this interval.
+const SEARCH_RETRY_INTERVAL: Duration = Duration::from_secs(15);
 /// Used instead of [`FLUSH_AGE`], [`PURGE_AGE`] and [`RECORD_AGE`] while disk space is low.
 const LOW_SPACE_AGE: Duration = Duration::from_secs(2);
 /// A full compaction of a tree starts once its garbage reaches both this size and its size divided by
@@ -57,13 +61,21 @@ pub(crate) struct SpaceReclaimInputs {
     /// The position up to which all peers and the archive have received the decided transactions.
     pub(crate) delivered: VersionVector,
     pub(crate) free_bytes: u64,
-    /// With less free space than this the node refuses writes.
+    /// The free space that is not claimed for accepted transactions.
+    pub(crate) available_bytes: u64,
+    /// With less available space than this the node refuses writes.
     pub(crate) reserve_bytes: u64,
+    /// Whether a transaction or a compaction has recently not fitted.
+    pub(crate) has_shortage: bool,
 }
 
 impl SpaceReclaimInputs {
     fn is_space_low(&self) -> bool {
-        self.free_bytes < 2 * self.reserve_bytes
+        self.has_shortage || self.available_bytes < 2 * self.reserve_bytes
+    }
+    /// Returns how many bytes of transaction records, and of bulk payloads, are always kept.
+    fn record_bytes_min(&self) -> u64 {
+        if self.is_space_low() { RECORD_BYTES_MIN.min(self.reserve_bytes / 16) } else { RECORD_BYTES_MIN }
     }
     fn age(&self, usual: Duration) -> Duration {
         if self.is_space_low() { LOW_SPACE_AGE } else { usual }
@@ -109,6 +121,10 @@ pub(crate) struct Reclaimer {
     /// The tree of the last search for files that hold only garbage, and its estimated garbage at the start.
     searched_tree: TreeId,
     searched_garbage: u64,
+    /// The trees that have been searched since `search_retry_at` last passed. Other trees come first.
+    searched_trees: Vec<TreeId>,
+    search_retry_at: Option<Instant>,
+    full_since: Option<Instant>,
 }
 
 impl Reclaimer {
@@ -128,8 +144,12 @@ impl Reclaimer {
             .delivered
             .record_and_get_delayed(&delivered, *now, record_age)
             .map(|old| old.meet(&delivered));
+        self.full_since =
+            (inputs.available_bytes < inputs.reserve_bytes).then(|| self.full_since.unwrap_or(*now));
+        let is_stuck = self.full_since.is_some_and(|since| since + UNDELIVERED_AGE <= *now);
+        let delivered = if is_stuck { Some(writer.durable().clone()) } else { delivered };
         if let Some(delivered) = &delivered {
-            records.delete_delivered_payloads(delivered, RECORD_BYTES_MIN, record_age);
+            records.delete_delivered_payloads(delivered, inputs.record_bytes_min(), record_age);
         }
         if inputs.free_bytes < FREE_BYTES_MIN {
             return Ok(URGENT_STEP_INTERVAL);
@@ -141,10 +161,13 @@ impl Reclaimer {
         let compacting = writer.is_compacting()?;
         if !compacting {
             if let Some(delivered) = &delivered {
-                writer.drop_delivered_records(delivered, RECORD_BYTES_MIN)?;
+                writer.drop_delivered_records(delivered, inputs.record_bytes_min())?;
             }
             writer.release_trees()?;
             writer.drop_dead_files()?;
+            if writer.resume_compaction()? {
+                return Ok(URGENT_STEP_INTERVAL);
+            }
             self.compact_if_worthwhile(writer, inputs)?;
             writer.delete_unused_files()?;
         }
@@ -165,7 +188,7 @@ impl Reclaimer {
         writer.apply(&[], &inputs.low);
         writer.flush_if_due()?;
         if self.durable.is_unchanged_for(writer.durable(), inputs.now, inputs.age(FLUSH_AGE))
-            && writer.unflushed_bytes() < inputs.free_bytes
+            && writer.flush_bytes() < inputs.free_bytes
             && (writer.unflushed_bytes() >= FLUSH_BYTES_MIN || writer.unflushed_garbage()? >= FLUSH_BYTES_MIN)
         {
             writer.flush_or_defer()?;
@@ -178,7 +201,12 @@ impl Reclaimer {
         writer: &mut RowWriter,
         inputs: &SpaceReclaimInputs,
     ) -> Result<(), RowStoreError> {
-        let SpaceReclaimInputs { now, free_bytes, reserve_bytes, .. } = *inputs;
+        let SpaceReclaimInputs { now, available_bytes, reserve_bytes, .. } = *inputs;
+        if self.unsearched.is_empty() && self.search_retry_at.is_none_or(|at| at <= now) {
+            self.search_retry_at = Some(now + SEARCH_RETRY_INTERVAL);
+            self.searched_trees.clear();
+            self.searched_garbage = if inputs.is_space_low() { 0 } else { self.searched_garbage };
+        }
         if let Some(since) = self.compacting_since.take() {
             // The end of a compaction is noticed only at the next step, so count a short one as a fifth of
             // the step interval.
@@ -189,14 +217,17 @@ impl Reclaimer {
         let idle = self.applied.is_unchanged_for(writer.applied(), now, FLUSH_AGE);
         let size_limit = if idle { IDLE_COMPACTED_BYTES_MAX } else { COMPACTED_BYTES_MAX };
         let is_possible =
-            |usage: &TreeUsage| usage.files <= size_limit && free_bytes >= usage.files + reserve_bytes;
+            |usage: &TreeUsage| usage.files <= size_limit && available_bytes >= usage.files + reserve_bytes;
         let is_worthwhile = |usage: &TreeUsage| {
             let minimum = if usage.tree.is_some() { 1 } else { GARBAGE_BYTES_MIN };
             usage.garbage >= minimum.max(usage.files / GARBAGE_DIVISOR)
         };
         let trees = writer.tree_usage().into_iter();
-        let usage =
-            trees.max_by_key(|it| (is_worthwhile(it) && is_possible(it), it.garbage)).unwrap_or_default();
+        let is_waiting = |usage: &TreeUsage| {
+            inputs.is_space_low() && is_worthwhile(usage) && !self.searched_trees.contains(&usage.tree)
+        };
+        let rank = |it: &TreeUsage| (is_worthwhile(it) && is_possible(it), is_waiting(it), it.garbage);
+        let usage = trees.max_by_key(rank).unwrap_or_default();
         let (TreeUsage { tree, files, garbage }, worthwhile) = (usage, is_worthwhile(&usage));
         if std::mem::replace(&mut self.searched_tree, tree) != tree {
             (self.unsearched, self.searched_garbage) = (Vec::new(), 0);
@@ -206,18 +237,19 @@ impl Reclaimer {
         if possible {
             self.unsearched.clear();
         } else if self.drop_garbage_files(writer, files, garbage)? {
+            self.searched_trees.push(tree);
             // A full compaction may still fit on the disk, because the live rows can be much smaller than the
             // files that hold them.
             possible = worthwhile
                 && writer.tree_usage().iter().any(|it| it.tree == tree && it.files <= COMPACTED_BYTES_MAX)
-                && writer.live_rows_fit(tree, free_bytes / 2)?;
+                && writer.live_rows_fit(tree, available_bytes / 2)?;
         }
         if !inputs.is_space_low() && self.cooldown_until.is_some_and(|until| now < until) {
             return Ok(());
         }
         if possible && worthwhile {
             writer.compact_rows(tree)?;
-        } else if !writer.compact_obsolete_data(free_bytes)? {
+        } else if !writer.compact_obsolete_data(available_bytes)? {
             return Ok(());
         }
         self.unsearched.clear();

@@ -70,7 +70,6 @@ impl StorageStateMachine {
                 );
             }
             Reply::Piece { record, total, from, bytes } => {
-                self.catch_up.reserve_used += bytes.len();
                 out.push(StorageAction::StoreFragment { record, total, from, bytes });
             }
             Reply::Unheld { record, .. } => {
@@ -114,11 +113,9 @@ impl StorageStateMachine {
     ) {
         // Do not fetch what cannot be stored. A node with too many undecided transactions still fetches,
         // because it needs their decisions.
-        if self.write_error.is_none() {
-            self.catch_up.reserve_used = 0;
-        }
-        let has_space = self.write_error.is_none()
-            || self.space.reserve_available && self.catch_up.reserve_used < catch_up::RESERVE_FETCH_BYTES_MAX;
+        // A full node fetches into its reserve: transactions are applied in order, so without the last few that it
+        // refused, it could not apply the deletions that free its space.
+        let has_space = self.write_error.is_none() || self.space.reserve_available;
         let takes = self.is_following() || self.is_member() && has_space;
         if self.log.failed.is_some() || !takes {
             return;

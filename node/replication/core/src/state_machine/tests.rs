@@ -336,7 +336,7 @@ fn full_disk_accepts_deletes_and_catalog_writes_within_its_reserve() {
 }
 
 #[test]
-fn full_disk_fetches_missed_transactions_within_a_limit() {
+fn full_disk_fetches_missed_transactions_while_its_reserve_lasts() {
     const PEER: StorageId = StorageId(0);
     let mut machine = member_machine(ClusterMode::SingleMaster, StorageLimits::default());
     for _ in 0..2 {
@@ -357,9 +357,10 @@ fn full_disk_fetches_missed_transactions_within_a_limit() {
         machine.handle_peer_reply(PEER, Reply::Fetched { id, known, bodies }, &mut EmptyNode, &mut out);
         true
     };
-    let half = Some(catch_up::RESERVE_FETCH_BYTES_MAX / 2);
-    assert!(!fetches(1, half, true, false), "the reserve is used up");
-    assert!(fetches(1, half, true, true) && fetches(2, None, true, true) && fetches(3, half, true, true));
-    assert!(!fetches(4, half, true, true), "the limit is reached");
-    assert!(fetches(4, half, false, true) && fetches(5, half, true, true), "free space resets the limit");
+    let large = Some(4 << 20);
+    assert!(!fetches(1, large, true, false), "the reserve is used up");
+    assert!(fetches(1, large, true, true) && fetches(2, None, true, true) && fetches(3, large, true, true));
+    assert!(
+        fetches(4, large, true, true) && !fetches(5, large, true, false) && fetches(5, large, false, false)
+    );
 }

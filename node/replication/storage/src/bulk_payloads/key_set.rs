@@ -7,6 +7,8 @@ use node_core::storable;
 use node_core::txn::{ReadCheck, Write};
 use node_core::wire::{DecodeError, Wire, WireReader, read_write_header};
 
+use crate::disk_budget::stored_row_bytes;
+
 /// The keys that a large transaction writes and checks, without values.
 #[derive(Default)]
 pub(super) struct PayloadKeySet {
@@ -25,6 +27,8 @@ pub(super) struct PayloadKeySet {
     partial_entry: Bytes,
     /// Bytes of the current value that remain to be skipped.
     value_left: u64,
+    /// The size in the row store of the writes parsed so far.
+    stored_bytes: u64,
 }
 
 impl PayloadKeySet {
@@ -40,6 +44,10 @@ impl PayloadKeySet {
     /// complete.
     pub(super) fn is_storable(&self, is_last: bool) -> bool {
         !self.invalid && (!is_last || self.is_complete())
+    }
+    /// Estimates the size in the row store of a payload of which `unparsed_bytes` are still to come.
+    pub(super) fn estimate_stored_bytes(&self, unparsed_bytes: u64) -> u64 {
+        self.stored_bytes.saturating_add(unparsed_bytes.saturating_sub(self.value_left))
     }
     /// Parses the next fragment of the payload.
     pub(super) fn push(&mut self, fragment: &Bytes) -> Result<(), DecodeError> {
@@ -94,6 +102,8 @@ impl PayloadKeySet {
                 let (write, value) = read_write_header(reader)?;
                 let last = self.writes.last().map_or(&self.last, |last| &last.key);
                 self.invalid |= write.key <= last || !storable::are_lengths_storable(write.key.len(), value);
+                self.stored_bytes =
+                    self.stored_bytes.saturating_add(stored_row_bytes(write.key.len(), value));
                 self.writes.push(write);
                 self.value_left = value;
                 *left -= 1;

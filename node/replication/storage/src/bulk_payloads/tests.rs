@@ -5,6 +5,10 @@ use super::*;
 
 const RECORD: BulkPayloadId = BulkPayloadId { incarnation: Incarnation(7), number: 3 };
 
+fn open(dir: &Path, key_memory_max: Option<usize>) -> BulkPayloadStore {
+    BulkPayloadStore::open(dir, key_memory_max, Arc::new(DiskBudget::new(dir))).expect("open")
+}
+
 fn record(bytes: usize) -> BulkPayload {
     let write = Write { key: Bytes::from_static(b"key"), base: None, value: Some(vec![5; bytes].into()) };
     BulkPayload::new(&vec![write], &vec![])
@@ -17,13 +21,19 @@ fn txn(seq: u64, bytes: u64) -> SharedTxn {
 }
 
 fn fragment(all: &Bytes, from: usize, to: usize) -> PayloadFragment {
-    PayloadFragment { record: RECORD, total: all.len() as u64, from: from as u64, bytes: all.slice(from..to) }
+    PayloadFragment {
+        record: RECORD,
+        total: all.len() as u64,
+        from: from as u64,
+        bytes: all.slice(from..to),
+        is_missed: false,
+    }
 }
 
 #[test]
 fn reordered_and_duplicate_fragments_form_a_durable_payload() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let records = BulkPayloadStore::open(dir.path(), None).expect("open");
+    let records = open(dir.path(), None);
     let all = record(1000).bytes;
     let steps = [(0, 400, 400), (500, 900, 400), (0, 300, 400), (300, 700, 700), (0, 0, 700)];
     for (from, to, expected) in steps {
@@ -32,7 +42,7 @@ fn reordered_and_duplicate_fragments_form_a_durable_payload() {
     assert!(matches!(records.load_transaction_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
     assert_eq!(records.write_fragment(&fragment(&all, 700, all.len())).expect("written"), all.len() as u64);
     drop(records);
-    let records = BulkPayloadStore::open(dir.path(), None).expect("open again");
+    let records = open(dir.path(), None);
     assert_eq!(records.stored_bytes(RECORD), all.len() as u64);
     assert_eq!(records.load_transaction_keys(&txn(1, 0)).expect("it is here").writes.len(), 1);
     let (total, first) = records.read_fragment(RECORD, 0).expect("read").expect("here");
@@ -42,11 +52,11 @@ fn reordered_and_duplicate_fragments_form_a_durable_payload() {
 #[test]
 fn restart_discards_incomplete_payload_and_damage_is_detected() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let records = BulkPayloadStore::open(dir.path(), None).expect("open");
+    let records = open(dir.path(), None);
     let all = record(100).bytes;
     records.write_fragment(&fragment(&all, 0, 50)).expect("written");
     drop(records);
-    let records = BulkPayloadStore::open(dir.path(), None).expect("open again");
+    let records = open(dir.path(), None);
     assert_eq!(records.stored_bytes(RECORD), 0);
     records.write_fragment(&fragment(&all, 0, all.len())).expect("written");
     let path = records.path(RECORD, "rec");
@@ -59,7 +69,7 @@ fn restart_discards_incomplete_payload_and_damage_is_detected() {
 #[test]
 fn keys_of_a_new_payload_are_available_without_rereading_it() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let records = BulkPayloadStore::open(dir.path(), Some(1 << 20)).expect("open");
+    let records = open(dir.path(), Some(1 << 20));
     let all = record(1000).bytes;
     for (from, to) in [(0, 400), (300, 700), (700, all.len())] {
         // The transaction may be proposed before the whole payload has arrived.
@@ -85,7 +95,7 @@ fn unstorable_payload_is_detected_on_arrival() {
     ] {
         for rows_max in [None, Some(1 << 20)] {
             let dir = tempfile::tempdir().expect("temp dir");
-            let records = BulkPayloadStore::open(dir.path(), rows_max).expect("open");
+            let records = open(dir.path(), rows_max);
             // The payload is kept, because a node that has not voted on it yet may still need it.
             assert_eq!(
                 records.write_fragment(&fragment(&all, 0, all.len())).expect("written"),
@@ -114,7 +124,7 @@ fn large_file_is_deleted_incrementally() {
 #[test]
 fn rows_of_undecided_transactions_are_limited_by_memory() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let records = BulkPayloadStore::open(dir.path(), Some(3 * BYTES_PER_INTENT)).expect("open");
+    let records = open(dir.path(), Some(3 * BYTES_PER_INTENT));
     let write = |key: &'static str| Write { key: key.into(), base: None, value: None };
     let all = BulkPayload::new(&vec![write("a"), write("b")], &vec![]).bytes;
     let other = BulkPayloadId { number: 4, ..RECORD };
@@ -128,7 +138,7 @@ fn rows_of_undecided_transactions_are_limited_by_memory() {
 #[test]
 fn payload_is_kept_while_it_is_needed() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let records = BulkPayloadStore::open(dir.path(), None).expect("open");
+    let records = open(dir.path(), None);
     let all = record(100).bytes;
     let here = || records.stored_bytes(RECORD) > 0;
     records.write_fragment(&fragment(&all, 0, all.len())).expect("written");

@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 
 use fjall::{AbstractTree, Keyspace};
 
-use super::compaction_filter::PurgeState;
+use super::compaction_filter::{ANCHOR_KEY, PurgeState};
 use super::{INDEX_TABLES, RECORD_TABLES, ROW_TABLES, RowStoreError, RowWriter, TreeId};
 
 /// The keyspaces of transaction records and superseded versions are compacted once they hold this much
@@ -59,7 +59,7 @@ impl RowWriter {
         let (file_bytes, _) = if tree.is_some() { INDEX_TABLES } else { ROW_TABLES };
         self.start_compaction(
             keyspace,
-            file_bytes,
+            Some(file_bytes),
             TreeUsage { tree, files: 0, garbage: self.garbage.purgeable(tree) },
         )
     }
@@ -71,31 +71,38 @@ impl RowWriter {
         if txns.disk_space() >= 2 * self.retained_bytes + WASTE_BYTES_MIN
             && free_bytes > 2 * self.retained_bytes
         {
-            return self.start_compaction(txns, RECORD_TABLES.0, TreeUsage::default()).map(|()| true);
+            return self.start_compaction(txns, Some(RECORD_TABLES.0), TreeUsage::default()).map(|()| true);
         }
         if self.has_superseded_versions() || history.disk_space() < WASTE_BYTES_MIN {
             return Ok(false);
         }
-        // Before compacting, wait until the deletions of superseded versions have been flushed to SSTables.
-        // Also wait for old journal files to be deleted, because fjall never deletes one that is waiting for
-        // an empty keyspace to be flushed.
-        let rotated = history.rotate_memtable().map_err(self.store.store_error("change"))?;
-        if rotated || history.sealed_memtable_count() > 0 || self.store.db.journal_count() > 1 {
+        // Wait for old journal files to be deleted, because fjall never deletes one that is waiting for an empty
+        // keyspace to be flushed.
+        if self.store.has_worker && self.store.db.journal_count() > 1 {
             return Ok(false);
         }
-        self.start_compaction(history, ROW_TABLES.0, TreeUsage::default()).map(|()| true)
+        self.start_compaction(history, Some(ROW_TABLES.0), TreeUsage::default()).map(|()| true)
     }
 
+    /// Starts the compaction that fjall's worker thread would choose.
+    pub(super) fn start_next_compaction(&mut self, keyspace: Keyspace) -> Result<(), RowStoreError> {
+        self.start_compaction(keyspace, None, TreeUsage::default())
+    }
+
+    /// `file_bytes` is the target file size of a full compaction.
     fn start_compaction(
         &mut self,
         keyspace: Keyspace,
-        file_bytes: u64,
+        file_bytes: Option<u64>,
         removed: TreeUsage,
     ) -> Result<(), RowStoreError> {
         assert!(self.compaction.is_none(), "one compaction runs at a time");
         self.flush_meta()?;
         let unread_below = self.store.db.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
-        let work = move || keyspace.tree.major_compact(file_bytes, unread_below);
+        let work = move || match file_bytes {
+            Some(file_bytes) => keyspace.tree.major_compact(file_bytes, unread_below),
+            None => keyspace.tree.compact(keyspace.config.compaction_strategy.clone(), unread_below),
+        };
         let thread = thread::Builder::new().name("compaction".to_owned()).spawn(work);
         let thread = thread.map_err(|error| self.store.store_error("compact")(error.into()))?;
         self.compaction =
@@ -125,7 +132,7 @@ impl RowWriter {
     /// up.
     pub(crate) fn delete_unused_files(&self) -> Result<(), RowStoreError> {
         let keyspaces = [&self.store.latest, &self.store.history, &self.store.txns];
-        let old_journals = self.store.db.journal_count() > 1;
+        let old_journals = self.store.has_worker && self.store.db.journal_count() > 1;
         for keyspace in keyspaces.iter().filter(|_| old_journals) {
             keyspace.rotate_memtable().map_err(self.store.store_error("change"))?;
         }
@@ -144,6 +151,23 @@ impl RowWriter {
         let mut batch = self.store.db.batch();
         self.garbage.store(&mut batch, &self.store.meta);
         batch.commit().map_err(&failed)?;
-        self.store.meta.rotate_memtable().map(drop).map_err(&failed)
+        match self.store.has_worker {
+            true => self.store.meta.rotate_memtable().map(drop).map_err(&failed),
+            false => self.flush_meta_without_worker().map_err(&failed),
+        }
+    }
+
+    fn flush_meta_without_worker(&self) -> fjall::Result<()> {
+        // An ingestion flushes the keyspace, and makes fjall find out which versions are still read.
+        let mut ingestion = self.store.meta.start_ingestion()?;
+        ingestion.write_tombstone(ANCHOR_KEY)?;
+        ingestion.finish()?;
+        let unread_below = self.store.db.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+        self.store.meta.tree.major_compact(ROW_TABLES.0, unread_below)?;
+        for name in self.store.db.list_keyspace_names() {
+            let keyspace = self.store.db.keyspace(&name, Default::default)?;
+            keyspace.tree.get_version_history_lock().maintenance(keyspace.path(), unread_below)?;
+        }
+        Ok(())
     }
 }

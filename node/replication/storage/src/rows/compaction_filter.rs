@@ -1,4 +1,5 @@
 //! Compaction filters that drop purged tombstones, dead ranges, and transaction records that are no longer retained.
+//! They also end a compaction that would take space which is claimed for other data.
 //!
 //! Invariant: the filters use only horizons that are already durable in the row store.
 
@@ -17,6 +18,10 @@ use node_locks::RwLock;
 
 use super::trees::KEYSPACE_PREFIX;
 use super::{VALUE_HEADER_BYTES_MAX, decode};
+use crate::disk_budget::DiskBudget;
+
+/// A compaction measures the disk whenever it has kept this many bytes.
+const MEASURE_INTERVAL_BYTES: usize = 256 << 10;
 
 /// A key that is never purged.
 ///
@@ -57,19 +62,25 @@ pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector, dead
 enum PurgeableKeyspace {
     Rows,
     Records,
+    History,
 }
 
-struct PurgeFilterFactory(PurgeableKeyspace, AssertUnwindSafe<Arc<PurgeState>>);
+struct PurgeFilterFactory(PurgeableKeyspace, AssertUnwindSafe<(Arc<PurgeState>, Arc<DiskBudget>)>);
 
 /// Returns the compaction filter factory for a keyspace, if it needs one.
-pub(super) fn for_keyspace(name: &str, purged: &Arc<PurgeState>) -> Option<Arc<dyn Factory>> {
+pub(super) fn for_keyspace(
+    name: &str,
+    purged: &Arc<PurgeState>,
+    budget: &Arc<DiskBudget>,
+) -> Option<Arc<dyn Factory>> {
     let content = match name {
         "latest" => PurgeableKeyspace::Rows,
         _ if name.starts_with(KEYSPACE_PREFIX) => PurgeableKeyspace::Rows,
         "txns" => PurgeableKeyspace::Records,
+        "history" => PurgeableKeyspace::History,
         _ => return None,
     };
-    Some(Arc::new(PurgeFilterFactory(content, AssertUnwindSafe(purged.clone()))))
+    Some(Arc::new(PurgeFilterFactory(content, AssertUnwindSafe((purged.clone(), budget.clone())))))
 }
 
 impl Factory for PurgeFilterFactory {
@@ -77,13 +88,14 @@ impl Factory for PurgeFilterFactory {
         "purge"
     }
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        let (content, purged) = (self.0, self.1.0.clone());
+        let (content, (purged, budget)) = (self.0, self.1.0.clone());
         let horizon = match content {
             PurgeableKeyspace::Rows => purged.tombstones.read().clone(),
             PurgeableKeyspace::Records => purged.records.read().clone(),
+            PurgeableKeyspace::History => VersionVector::new(),
         };
         let dead = purged.dead_ranges.read().clone();
-        Box::new(PurgeFilter { content, horizon, dead, purged })
+        Box::new(PurgeFilter { content, horizon, dead, purged, budget, kept_bytes: 0 })
     }
 }
 
@@ -92,6 +104,9 @@ struct PurgeFilter {
     horizon: VersionVector,
     dead: Arc<DeadRanges>,
     purged: Arc<PurgeState>,
+    budget: Arc<DiskBudget>,
+    /// The bytes kept since the disk was last measured.
+    kept_bytes: usize,
 }
 
 impl CompactionFilter for PurgeFilter {
@@ -100,19 +115,33 @@ impl CompactionFilter for PurgeFilter {
             return Err(std::io::Error::other("the row store is being closed").into());
         }
         let value = item.value()?;
-        Ok(match self.content {
+        let verdict = match self.content {
             // `Remove` leaves an LSM tombstone until the last level, because lower levels may hold older
             // versions.
             PurgeableKeyspace::Rows if is_garbage(item.key(), &value, &self.horizon, &self.dead) => {
                 Verdict::Remove
             }
-            PurgeableKeyspace::Rows => Verdict::Keep,
+            PurgeableKeyspace::Rows | PurgeableKeyspace::History => Verdict::Keep,
             PurgeableKeyspace::Records => {
                 match decode::<TxnId>("transaction", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]) {
                     Ok(txn) if self.horizon.sees(txn) => Verdict::Destroy,
                     Ok(_) | Err(_) => Verdict::Keep,
                 }
             }
-        })
+        };
+        if matches!(verdict, Verdict::Keep) {
+            self.kept_bytes += item.key().len() + value.len();
+        }
+        if self.kept_bytes >= MEASURE_INTERVAL_BYTES {
+            let headroom = self.budget.measure();
+            if headroom.available < headroom.last_floor() + std::mem::take(&mut self.kept_bytes) as u64 {
+                return Err(std::io::Error::new(
+                    std::io::ErrorKind::StorageFull,
+                    "a compaction does not fit",
+                )
+                .into());
+            }
+        }
+        Ok(verdict)
     }
 }

@@ -12,10 +12,12 @@ use node_locks::{Condvar, Mutex, RwLock};
 
 use super::memtable::Memtable;
 use super::{RowStore, RowStoreError, RowWriter};
+use crate::disk_budget::DiskBudget;
 
 struct SharedRowStore {
     path: PathBuf,
     memory: Memtable,
+    budget: Arc<DiskBudget>,
     store: RwLock<Option<RowStore>>,
     /// True once the row store will never be reopened. The condition variable `opened` is signaled both then
     /// and after a successful reopen.
@@ -32,6 +34,7 @@ impl RowStoreHandle {
         RowStoreHandle(Arc::new(SharedRowStore {
             path: store.path.clone(),
             memory: store.memtable.clone(),
+            budget: store.budget(),
             store: RwLock::new(Some(store)),
             closed: Mutex::new(false),
             opened: Condvar::new(),
@@ -70,13 +73,21 @@ impl RowStoreHandle {
         }
     }
     /// Waits for running reads, then closes and reopens the row store. After an error the row store stays
-    /// closed, and the call may be retried with `writer` set to `None`.
-    pub(crate) fn reopen(&self, writer: Option<RowWriter>) -> Result<RowWriter, RowStoreError> {
+    /// closed, and the call may be retried with `writer` set to `None`. After a failure, `has_worker` must be false,
+    /// because fjall's worker thread would repeat a compaction that did not fit.
+    pub(crate) fn reopen(
+        &self,
+        writer: Option<RowWriter>,
+        has_worker: bool,
+    ) -> Result<RowWriter, RowStoreError> {
         // Drop the `RowWriter` too, because it holds fjall handles that keep the database open.
         drop(writer);
         let mut slot = self.0.store.write();
         *slot = None;
-        let (store, writer) = RowStore::open_with_memtable(&self.0.path, Some(self.0.memory.clone()))?;
+        self.0.budget.forget_written();
+        let (memory, budget) = (Some(self.0.memory.clone()), self.0.budget.clone());
+        let store = RowStore::open_with_memtable(&self.0.path, memory, budget, has_worker)?;
+        let writer = RowWriter::new(store.clone())?;
         *slot = Some(store);
         drop(slot);
         let _closed = self.0.closed.lock();
@@ -112,7 +123,7 @@ mod tests {
                 }
             });
             for _ in 0..3 {
-                writer = handle.reopen(Some(writer)).expect("open again");
+                writer = handle.reopen(Some(writer), true).expect("open again");
             }
             reader.join().expect("no panic");
         });
@@ -134,7 +145,7 @@ mod tests {
                 std::fs::remove_dir_all(&path).expect("remove");
                 std::fs::write(&path, "not a directory").expect("write");
                 drop(slot);
-                handle.reopen(None).map(drop)
+                handle.reopen(None, true).map(drop)
             });
             assert!(failed.join().expect("no panic").is_err());
             let reader = scope.spawn(|| handle.read_when_open(applied));

@@ -23,6 +23,7 @@ use super::memtable_key::MemtableKey;
 use super::quarantine::Quarantine;
 use super::trees::DroppedRange;
 use super::version_bytes;
+use crate::disk_budget::stored_txn_bytes;
 
 /// Number of writes applied before the lock is released to waiting readers.
 const WRITES_PER_LOCK: usize = 4096;
@@ -39,6 +40,8 @@ pub(super) struct MemtableData {
     /// The records of committed transactions. A large transaction's record omits its writes and refers to the
     /// separate file that holds them.
     pub(super) txns: BTreeMap<TxnId, SharedTxn>,
+    /// The disk space that a flush needs, apart from the rows of bulk payloads.
+    stored_bytes: u64,
 }
 
 impl MemtableData {
@@ -143,6 +146,10 @@ impl Memtable {
     pub(super) fn bytes(&self) -> usize {
         self.0.read().bytes
     }
+    /// Returns the disk space that flushing needs, apart from the rows of bulk payloads.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.0.read().tables().map(|table| table.stored_bytes).sum()
+    }
 
     // ---- writes ----
 
@@ -160,6 +167,7 @@ impl Memtable {
                     inner = self.0.yield_to_waiters(inner);
                 }
             }
+            inner.active.stored_bytes += stored_txn_bytes(txn);
             inner.active.txns.insert(txn.id, retained_record(txn));
         }
         inner.applied.join(applied);

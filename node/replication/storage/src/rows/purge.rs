@@ -16,6 +16,7 @@ use node_core::purge::PurgeStage;
 use node_core::wire::RowVersion;
 
 use super::compaction_filter::{ANCHOR_KEY, is_garbage};
+use super::ingestion::WriteEntry;
 use super::memtable::MemtableData;
 use super::trees::{DroppedRange, IndexId};
 use super::{
@@ -143,18 +144,16 @@ impl RowStore {
         rows: fjall::Iter,
         is_deleted: impl Fn(&[u8], &[u8]) -> bool,
     ) -> Result<(), RowStoreError> {
-        let (failed, mut ingestion) = (self.store_error("change"), None);
-        for guard in rows {
-            let (key, value) = guard.into_inner().map_err(self.store_error("read"))?;
-            if is_deleted(&key, &value) {
-                let ingestion = match &mut ingestion {
-                    Some(ingestion) => ingestion,
-                    None => ingestion.insert(tree.start_ingestion().map_err(&failed)?),
-                };
-                ingestion.write_tombstone(key).map_err(&failed)?;
+        let fill = |write: &mut WriteEntry<'_>| {
+            for guard in rows {
+                let (key, value) = guard.into_inner().map_err(self.store_error("read"))?;
+                if is_deleted(&key, &value) {
+                    write(&key, None).map_err(self.store_error("change"))?;
+                }
             }
-        }
-        ingestion.map_or(Ok(()), |ingestion| ingestion.finish()).map_err(&failed)
+            Ok(true)
+        };
+        self.ingest(tree, 0, fill).map(drop)
     }
 }
 
@@ -242,9 +241,7 @@ impl RowWriter {
     fn write_anchor_key(&self) -> Result<(), RowStoreError> {
         let tombstone = RowVersion { ver: KeyVersion::default(), value: None };
         let version = self.read_latest(&Key::from_static(ANCHOR_KEY))?.unwrap_or(tombstone);
-        let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
-        ingestion.write(ANCHOR_KEY, &encode(&version)[..]).map_err(self.store.store_error("change"))?;
-        ingestion.finish().map_err(self.store.store_error("change"))
+        self.store.ingest_entries(&self.store.latest, vec![(ANCHOR_KEY.to_vec(), Some(encode(&version)))])
     }
 
     /// Estimates how many bytes of garbage the deletions in the memtable will create.

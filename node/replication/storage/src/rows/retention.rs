@@ -55,7 +55,7 @@ impl RowWriter {
         bytes_min: u64,
     ) -> Result<(), RowStoreError> {
         self.drop_records(bytes_min, |txn| delivered.sees(txn))?;
-        if self.untrimmed >= self.retained_limit / TRIM_DIVISOR {
+        if self.untrimmed >= (4 * bytes_min).min(self.retained_limit / TRIM_DIVISOR) {
             self.delete_dropped_files()
         } else {
             Ok(())

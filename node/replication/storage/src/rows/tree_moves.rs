@@ -12,7 +12,6 @@ use node_core::purge::PurgeStage;
 
 use super::trees::{IndexId, IndexTrees, KEYSPACE_PREFIX};
 use super::{META_FORMAT, META_INDEX_TREES, RowStoreError, RowWriter, encode};
-use crate::disk;
 use crate::format_versions::ROWS_FORMAT;
 
 /// An index gets its own tree at this size, and loses it when its files have less than [`SMALL_BYTES`].
@@ -89,14 +88,15 @@ impl RowWriter {
             immovable.insert(index);
             return Ok(false);
         };
-        let has_space =
-            disk::space(&self.store.path).is_ok_and(|space| space.free > 2 * stored + space.reserve());
+        let headroom = self.store.budget.measure();
+        let has_space = headroom.available > 2 * stored + headroom.deletion_floor();
         Ok(stored + added_bytes >= LARGE_BYTES && has_space)
     }
 
     pub(super) fn create_tree(&mut self, index: IndexId) -> Result<(), RowStoreError> {
         self.finish_range_drop()?;
         let keyspace = self.empty_keyspace()?;
+        self.store.sync_keyspace_names()?;
         let moved_bytes = self.copy_rows(index, &self.store.latest, &keyspace)?;
         self.change_trees(|trees| _ = trees.insert(index, keyspace))?;
         self.delete_shared_rows(index)?;
@@ -122,18 +122,15 @@ impl RowWriter {
 
     /// Copies an index's rows and returns their size.
     fn copy_rows(&self, index: IndexId, from: &Keyspace, to: &Keyspace) -> Result<u64, RowStoreError> {
-        let ((start, end), failed, mut bytes) = (index.bounds(), self.store.store_error("change"), 0);
-        let mut ingestion = None;
-        for guard in from.range(&start[..]..&end[..]) {
-            let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-            bytes += (key.len() + value.len()) as u64;
-            let ingestion = match &mut ingestion {
-                Some(ingestion) => ingestion,
-                None => ingestion.insert(to.start_ingestion().map_err(&failed)?),
-            };
-            ingestion.write(key, value).map_err(&failed)?;
-        }
-        ingestion.map_or(Ok(()), |ingestion| ingestion.finish()).map_err(&failed)?;
+        let ((start, end), mut bytes) = (index.bounds(), 0);
+        self.store.ingest(to, 0, |write| {
+            for guard in from.range(&start[..]..&end[..]) {
+                let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
+                bytes += (key.len() + value.len()) as u64;
+                write(&key, Some(&value)).map_err(self.store.store_error("change"))?;
+            }
+            Ok(true)
+        })?;
         Ok(bytes)
     }
 

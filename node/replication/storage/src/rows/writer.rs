@@ -1,22 +1,25 @@
 //! The row store's single writer: applies transactions, flushes the memtable, and writes transactions
-//! that are too large for it. `copy` has its full copies and repairs.
+//! that are too large for it. `copy` has its full copies and repairs, and `history` the superseded versions.
 
 mod copy;
+mod history;
 
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 
 use bytes::BytesMut;
-use fjall::OwnedWriteBatch;
 use node_core::connected_instances::is_version_needed;
-use node_core::ids::{Height, Key, StreamPosition, TxnId, VersionVector, WriterSlot};
-use node_core::purge::{PurgeStage, is_purge_floor_version, replaces_purge_floor};
+use node_core::ids::{Key, StreamPosition, TxnId, VersionVector, WriterSlot};
+use node_core::purge::{PurgeStage, is_purge_floor_version};
 use node_core::storable;
-use node_core::txn::{SharedTxn, Write};
+use node_core::txn::Write;
 use node_core::wire::{ChangeFeedItem, RowVersion, Wire, WireWriter};
 
+use crate::disk_budget::{DiskBudget, DiskClaim, stored_row_bytes};
 use crate::format_versions::ROWS_FORMAT;
 
+use self::history::{HistoryBatch, SupersededVersion};
 use super::compaction::Compaction;
 use super::memtable::{FrozenMemtable, MemtableData};
 use super::purge::{GarbageEstimate, TOMBSTONE_BYTES};
@@ -35,13 +38,9 @@ pub(crate) const FLUSH_BYTES: usize = 16 << 20;
 /// The memtable is also flushed after this many new writer epochs. A storage node can discard old epochs only
 /// after a flush, and until then must send all of them to every instance that becomes a writer.
 const FLUSH_EPOCHS: usize = 256;
-/// Maximum number of superseded versions that are tracked individually for one transaction.
-const LISTED_MAX: usize = 65_536;
 /// Approximate size of each SSTable written for a transaction that is too large for the memtable. The writing
 /// thread's priority is reconsidered after each SSTable.
 const HUGE_TABLE_BYTES: usize = 32 << 20;
-/// Superseded versions are deleted in batches of this size.
-const DELETE_BATCH_SIZE: usize = 4_096;
 
 /// The progress of writing a transaction that is too large for the memtable directly to SSTables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,14 +52,6 @@ pub(crate) enum SstableWriteProgress {
     /// One of the writes could not be stored and was quarantined. The rest of the transaction must be written
     /// again from the start.
     Restart,
-}
-
-/// A superseded version that is deleted once no snapshot can read it.
-struct SupersededVersion {
-    by: TxnId,
-    /// The version's key in the `history` keyspace. `None` stands for all versions that the transaction
-    /// superseded, if there are too many to list.
-    key: Option<Vec<u8>>,
 }
 
 /// A correction for one row that differs from the majority of storage nodes.
@@ -103,6 +94,8 @@ pub(crate) struct RowWriter {
     /// If set, a flush has been deferred until every snapshot in use includes this version vector.
     deferred: Option<VersionVector>,
     dirty: bool,
+    /// Whether an earlier attempt may have stored some rows of the transaction that is written directly to SSTables.
+    is_rewriting: bool,
     /// Number of quarantine entries stored in the metadata.
     quarantine: usize,
 }
@@ -137,33 +130,15 @@ impl RowWriter {
             retained_from,
             untrimmed: 0,
             dirty: false,
+            is_rewriting: false,
         };
+        writer.load_superseded_versions()?;
         writer.load_retention_state()?;
         Ok(writer)
     }
 
-    /// Rebuilds the lists of superseded versions and retained records after a restart.
+    /// Rebuilds the list of retained records after a restart.
     fn load_retention_state(&mut self) -> Result<(), RowStoreError> {
-        let mut found: HashMap<TxnId, Option<Vec<Vec<u8>>>> = HashMap::new();
-        for guard in self.store.history.iter() {
-            let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-            let keys = found.entry(decode("old row", &value)?).or_insert_with(|| Some(Vec::new()));
-            match keys {
-                Some(listed) if listed.len() < LISTED_MAX => listed.push(key.to_vec()),
-                Some(_) | None => *keys = None,
-            }
-        }
-        let mut superseded: Vec<SupersededVersion> = Vec::new();
-        for (by, keys) in found {
-            match keys {
-                Some(keys) => {
-                    superseded.extend(keys.into_iter().map(|key| SupersededVersion { by, key: Some(key) }));
-                }
-                None => superseded.push(SupersededVersion { by, key: None }),
-            }
-        }
-        superseded.sort_by_key(|entry| entry.by.position());
-        self.superseded = superseded.into();
         let (mut records, dropped) = (Vec::new(), to_version_vector(&self.retained_from));
         for guard in self.store.txns.iter() {
             let (_, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
@@ -215,6 +190,15 @@ impl RowWriter {
         }
         self.low.join(low);
         self.store.memtable.apply(&new, &self.applied, low);
+        self.claim_memtable_space();
+    }
+
+    fn claim_memtable_space(&self) {
+        self.store.budget.set_claim(DiskClaim::Memtable, self.store.memtable.stored_bytes());
+    }
+
+    pub(crate) fn budget(&self) -> Arc<DiskBudget> {
+        self.store.budget()
     }
 
     fn advance(&mut self, writer_slot: WriterSlot, to: StreamPosition) {
@@ -251,6 +235,7 @@ impl RowWriter {
         if last.is_empty() {
             // Flush first, so that the versions this transaction replaces are in the LSM tree.
             self.persist()?;
+            self.is_rewriting = self.reached.sees(txn);
             self.reached.advance(txn.writer_slot, txn.position());
             self.persist_max_written_position()?;
             self.store.memtable.mark_written_directly(txn);
@@ -260,7 +245,7 @@ impl RowWriter {
         while bytes < HUGE_TABLE_BYTES && !complete {
             let part = next_batch()?;
             complete = part.is_empty();
-            let (mut batch, mut lookup) = (self.store.db.batch(), SortedLookup::new(&self.store));
+            let (mut batch, mut lookup) = (HistoryBatch::default(), SortedLookup::new(&self.store));
             for write in part {
                 if !storable::is_storable(&write) || write.key <= *last {
                     quarantine.add_unstorable_write(txn, &write.key);
@@ -268,29 +253,29 @@ impl RowWriter {
                 }
                 *last = write.key.clone();
                 let version = RowVersion { ver: write.version(txn), value: write.value };
-                let stored = if write.base.is_some() && !is_purge_floor_version(write.base)
-                    || self.store.memtable.is_copying()
-                {
-                    lookup.find(&write.key)?
-                } else {
-                    None
-                };
+                let may_replace = write.base.is_some() && !is_purge_floor_version(write.base)
+                    || self.store.memtable.is_copying();
+                // The disk may have no room for a second copy of the rows that an earlier attempt has stored.
+                let stored = if may_replace || self.is_rewriting { lookup.find(&write.key)? } else { None };
                 match stored {
                     // The write was already applied, or a newer version has been copied from a peer.
                     Some(stored) if stored.ver.height >= version.ver.height => continue,
-                    Some(stored) => {
-                        self.add_superseded_version(&mut batch, &write.key, &stored, txn);
+                    Some(stored) if may_replace => {
+                        if is_version_needed(&self.low, txn) {
+                            batch.add(&write.key, &stored, txn);
+                        }
                         if version.value.is_none() {
                             let garbage = 2 * write.key.len() + version_bytes(&stored) + TOMBSTONE_BYTES;
                             deletions.push((rows.len(), garbage as u64));
                         }
                     }
-                    None => {}
+                    Some(_) | None => {}
                 }
                 bytes += write.key.len() + version_bytes(&version);
                 rows.push((write.key, version));
             }
-            batch.commit().map_err(self.store.store_error("change"))?;
+            drop(lookup);
+            self.store_history(batch, &self.reached.clone())?;
         }
         self.separate_large_indexes(rows.iter().map(|(key, version)| (key, version_bytes(version))))?;
         if !self.write_rows(&rows.iter().map(|(key, version)| (key, Some(version))).collect::<Vec<_>>())? {
@@ -334,6 +319,11 @@ impl RowWriter {
         Ok(())
     }
 
+    /// Returns the disk space that flushing needs, apart from the rows of bulk payloads.
+    pub(crate) fn flush_bytes(&self) -> u64 {
+        self.store.memtable.stored_bytes()
+    }
+
     /// Returns the approximate size of the data that is only in memory.
     pub(crate) fn unflushed_bytes(&self) -> u64 {
         let frozen = if self.store.memtable.is_flushing() { FLUSH_BYTES } else { 0 };
@@ -358,6 +348,7 @@ impl RowWriter {
             self.store.sync()?;
         }
         self.store.memtable.finish_flush();
+        self.claim_memtable_space();
         (self.dirty, self.epochs) = (false, 0);
         self.durable = applied;
         Ok(all)
@@ -372,17 +363,17 @@ impl RowWriter {
         } else {
             BTreeMap::new()
         };
-        let (superseded, overtaken) = self.write_history(table)?;
+        let (superseded, overtaken) = self.write_history(table, applied)?;
         let mut records = Vec::with_capacity(table.txns.len());
-        let mut ingestion = self.store.txns.start_ingestion().map_err(self.store.store_error("change"))?;
-        for (id, txn) in &table.txns {
-            let record = encode(txn);
-            records.push((*id, record.len() as u64));
-            ingestion
-                .write(&keys::txn_key(*id)[..], &record[..])
-                .map_err(self.store.store_error("change"))?;
-        }
-        ingestion.finish().map_err(self.store.store_error("change"))?;
+        self.store.ingest(&self.store.txns, self.flush_bytes() / 2, |write| {
+            for (id, txn) in &table.txns {
+                let record = encode(txn);
+                records.push((*id, record.len() as u64));
+                write(&keys::txn_key(*id), Some(&record)).map_err(self.store.store_error("change"))?;
+                self.store.budget.record_written(record.len() as u64);
+            }
+            Ok(true)
+        })?;
         let newest = table.rows().filter(|(key, _)| !overtaken.contains(*key));
         self.write_storable_rows(newest.map(|(key, chain)| (key, Some(&chain[0]))).collect())?;
 
@@ -428,19 +419,31 @@ impl RowWriter {
         let (failed, mut value) = (self.store.store_error("change"), BytesMut::new());
         for indexes in by_tree.into_values() {
             let tree = self.store.with_tree_of(indexes[0][0].0, Clone::clone);
-            let mut ingestion = tree.start_ingestion().map_err(&failed)?;
-            for (key, version) in indexes.into_iter().flatten() {
-                let Some(version) = version else {
-                    ingestion.write_tombstone(&key[..]).map_err(&failed)?;
-                    continue;
-                };
-                value.clear();
-                version.put(&mut WireWriter::new(&mut value));
-                if !self.ingest(version.ver.txn, key, || ingestion.write(&key[..], &value[..]))? {
-                    return Ok(false);
+            let rows = indexes.into_iter().flatten();
+            let row_bytes = |(key, version): &(&Key, Option<&RowVersion>)| {
+                stored_row_bytes(
+                    key.len(),
+                    version.and_then(|it| it.value.as_ref()).map_or(0, |it| it.len() as u64),
+                )
+            };
+            let is_written = self.store.ingest(&tree, rows.clone().map(row_bytes).sum(), |write| {
+                for row @ (key, version) in rows {
+                    let Some(version) = version else {
+                        write(key, None).map_err(&failed)?;
+                        continue;
+                    };
+                    value.clear();
+                    version.put(&mut WireWriter::new(&mut value));
+                    if !self.write_or_quarantine(version.ver.txn, key, || write(key, Some(&value)))? {
+                        return Ok(false);
+                    }
+                    self.store.budget.record_written(row_bytes(row));
                 }
+                Ok(true)
+            })?;
+            if !is_written {
+                return Ok(false);
             }
-            ingestion.finish().map_err(&failed)?;
         }
         Ok(true)
     }
@@ -448,7 +451,7 @@ impl RowWriter {
     /// Writes one row to an SSTable being ingested. If fjall panics on the row, as it would on every storage
     /// node, quarantines the row and returns false. The SSTable must then be restarted. The LSM tree is
     /// unaffected, because ingestion changes nothing until it finishes.
-    fn ingest(
+    fn write_or_quarantine(
         &self,
         by: TxnId,
         key: &Key,
@@ -469,104 +472,6 @@ impl RowWriter {
             .insert(META_REACHED, &encode(&self.reached)[..])
             .map_err(self.store.store_error("change"))?;
         self.store.sync()
-    }
-
-    /// Adds a superseded version to the write batch.
-    fn add_superseded_version(
-        &self,
-        batch: &mut OwnedWriteBatch,
-        key: &Key,
-        old: &RowVersion,
-        by: TxnId,
-    ) -> SupersededVersion {
-        let history_key = keys::history_key(key, old.ver.height);
-        batch.insert(&self.store.history, &history_key[..], &encode(&(by, old.clone()))[..]);
-        SupersededVersion { by, key: Some(history_key) }
-    }
-
-    /// Stores the versions that the memtable supersedes if a snapshot may still read them, and deletes
-    /// obsolete ones. Also returns the keys for which the LSM tree already has a newer version.
-    fn write_history(
-        &mut self,
-        table: &MemtableData,
-    ) -> Result<(Vec<SupersededVersion>, HashSet<Key>), RowStoreError> {
-        let (mut superseded, mut overtaken) = (Vec::new(), HashSet::new());
-        let copying = self.store.memtable.is_copying();
-        let (mut batch, mut stored) = (self.store.db.batch(), SortedLookup::new(&self.store));
-        for (key, chain) in table.rows() {
-            for pair in chain.windows(2).filter(|pair| is_version_needed(&self.low, pair[0].ver.txn)) {
-                superseded.push(self.add_superseded_version(&mut batch, key, &pair[1], pair[0].ver.txn));
-            }
-            let oldest = &chain[chain.len() - 1];
-            let visible_to_all = !is_version_needed(&self.low, oldest.ver.txn);
-            if visible_to_all && !copying || oldest.ver.height == Height(1) {
-                continue;
-            }
-            // A write based on a floor assumes that the key was deleted and may have been purged. Its
-            // predecessor can only be a tombstone, which need not be stored: readers infer the tombstone from
-            // the row version that it deleted.
-            let on_floor = |txn: &SharedTxn| replaces_purge_floor(oldest.ver.height, &txn.deps);
-            if !copying && table.txns.get(&oldest.ver.txn).is_some_and(on_floor) {
-                continue;
-            }
-            let Some(stored) = stored.find(key)? else { continue };
-            if stored.ver.height > chain[0].ver.height {
-                overtaken.insert(key.clone());
-            } else if !visible_to_all && stored.ver.height < oldest.ver.height {
-                superseded.push(self.add_superseded_version(&mut batch, key, &stored, oldest.ver.txn));
-            }
-        }
-        batch.commit().map_err(self.store.store_error("change"))?;
-        self.delete_obsolete_versions()?;
-        Ok((superseded, overtaken))
-    }
-
-    /// Returns whether the row store holds superseded versions.
-    pub(super) fn has_superseded_versions(&self) -> bool {
-        !self.superseded.is_empty()
-    }
-
-    /// Deletes the superseded versions that no snapshot can read any more.
-    pub(crate) fn delete_obsolete_versions(&mut self) -> Result<(), RowStoreError> {
-        if self.superseded.front().is_none_or(|entry| is_version_needed(&self.low, entry.by)) {
-            return Ok(());
-        }
-        // Store the oldest readable snapshot first, so that a restarted node never serves a snapshot that
-        // lacks these versions.
-        let complete_from = encode(&self.store.memtable.complete_from());
-        self.store
-            .meta
-            .insert(META_COMPLETE_FROM, &complete_from[..])
-            .map_err(self.store.store_error("change"))?;
-        let mut batch = self.store.db.batch();
-        while let Some(entry) = self.superseded.pop_front_if(|entry| !is_version_needed(&self.low, entry.by))
-        {
-            match entry.key {
-                Some(key) => batch.remove(&self.store.history, key),
-                None => self.remove_superseded_versions(entry.by)?,
-            }
-        }
-        batch.commit().map_err(self.store.store_error("change"))
-    }
-
-    /// Deletes every version that a transaction superseded.
-    fn remove_superseded_versions(&self, by: TxnId) -> Result<(), RowStoreError> {
-        let mut keys = Vec::new();
-        let remove = |keys: &mut Vec<_>| {
-            let mut batch = self.store.db.batch();
-            keys.drain(..).for_each(|key| batch.remove(&self.store.history, key));
-            batch.commit().map_err(self.store.store_error("change"))
-        };
-        for guard in self.store.history.iter() {
-            let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-            if decode::<TxnId>("old row", &value)? == by {
-                keys.push(key);
-            }
-            if keys.len() >= DELETE_BATCH_SIZE {
-                remove(&mut keys)?;
-            }
-        }
-        remove(&mut keys)
     }
 
     pub(super) fn read_latest(&self, key: &Key) -> Result<Option<RowVersion>, RowStoreError> {

@@ -132,12 +132,20 @@ impl TestVolume {
     /// Runs the reclamation steps of five idle minutes.
     fn idle(&mut self, free_bytes: u64, delivered: &VersionVector) {
         let dir = tempfile::tempdir().expect("temp dir");
-        let records = BulkPayloadStore::open(dir.path(), None).expect("records");
+        let records = BulkPayloadStore::open(dir.path(), None, self.rows.store.budget()).expect("records");
         let (mut reclaimer, mut now) = (Reclaimer::default(), Instant::now());
         let end = now + Duration::from_secs(300);
         while now < end {
             let (low, delivered) = (self.low(), delivered.clone());
-            let conditions = SpaceReclaimInputs { now, low, delivered, free_bytes, reserve_bytes: 4 << 20 };
+            let conditions = SpaceReclaimInputs {
+                now,
+                low,
+                delivered,
+                free_bytes,
+                available_bytes: free_bytes,
+                reserve_bytes: 4 << 20,
+                has_shortage: false,
+            };
             now += reclaimer.step(&mut self.rows.writer, &records, &conditions).expect("step");
             self.rows.writer.await_compaction().expect("compaction");
             self.rows.store.meta.rotate_memtable_and_wait().expect("flush");

@@ -7,7 +7,7 @@ use node_core::ids::{Height, KeyVersion, TxnId, VersionVector};
 use node_core::purge::PurgeStage;
 use node_core::wire::{RowVersion, RowVersions};
 
-use super::{RowRepair, RowWriter};
+use super::{HistoryBatch, RowRepair, RowWriter};
 use crate::format_versions::{PURGED_ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 use crate::rows::purge::GarbageEstimate;
 use crate::rows::{
@@ -51,6 +51,7 @@ impl RowWriter {
         batch.insert(&self.store.meta, META_RETAINED_FROM, &encode(&self.retained_from)[..]);
         batch.commit().map_err(self.store.store_error("change"))?;
         self.store.memtable.reset(base.clone(), VersionVector::new(), self.retained_from.clone());
+        self.claim_memtable_space();
         self.store.memtable.set_copying(true);
         self.store.quarantine().reset(Vec::new());
         self.quarantine = 0;
@@ -91,8 +92,8 @@ impl RowWriter {
             let ver: KeyVersion = decode("row version", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)])?;
             Ok(Some((key, ver.height)))
         };
-        let mut have = next_here()?;
-        let (mut batch, mut of_index_trees) = (self.store.db.batch(), Vec::new());
+        let (mut have, can_journal) = (next_here()?, self.store.can_write_through_journal());
+        let (mut batch, mut sorted) = (self.store.db.batch(), Vec::new());
         for row in rows {
             let Some(newest) = row.versions.first() else { continue };
             while have.as_ref().is_some_and(|(key, _)| key[..] < row.key[..]) {
@@ -102,12 +103,12 @@ impl RowWriter {
                 |(key, height): &(UserKey, Height)| key[..] == row.key[..] && *height >= newest.ver.height;
             match self.store.tree_id_of(&row.key) {
                 _ if have.as_ref().is_some_and(newer) => {}
-                Some(_) => of_index_trees.push((&row.key, Some(newest))),
-                None => batch.insert(&self.store.latest, &row.key[..], &encode(newest)[..]),
+                None if can_journal => batch.insert(&self.store.latest, &row.key[..], &encode(newest)[..]),
+                Some(_) | None => sorted.push((&row.key, Some(newest))),
             }
         }
         batch.commit().map_err(self.store.store_error("change"))?;
-        self.write_storable_rows(of_index_trees)?;
+        self.write_storable_rows(sorted)?;
         self.dirty = true;
         Ok(())
     }
@@ -117,7 +118,7 @@ impl RowWriter {
     pub(crate) fn repair(&mut self, fixes: &[RowRepair]) -> Result<usize, RowStoreError> {
         // Flush first, so that only the LSM tree has to be checked.
         self.persist()?;
-        let mut batch = self.store.db.batch();
+        let mut batch = HistoryBatch::default();
         let (mut count, mut replaced) = (0, BTreeMap::new());
         for fix in fixes {
             let current = self.read_latest(&fix.key)?;
@@ -143,13 +144,12 @@ impl RowWriter {
                     && version == *found
                     && found.ver.height == expected.ver.height
                 {
-                    batch.insert(&self.store.history, &key[..], &encode(&(by, expected.clone()))[..]);
+                    batch.add(&fix.key, expected, by);
                     count += 1;
                 }
             }
         }
-        batch.commit().map_err(self.store.store_error("change"))?;
-        self.store.sync()?;
+        self.store.ingest_entries(&self.store.history, batch.entries)?;
         if replaced.values().any(Option::is_none) {
             // A row that the peers lack may have a tombstone that they did not send, so raise the purge
             // horizon as if that tombstone had been purged.
