@@ -8,6 +8,7 @@ use node_core::wire::{BlockRequest, RowBlock};
 use super::sorted_lookup::SortedLookup;
 use super::*;
 
+mod faulty_disk;
 mod purge;
 
 fn id(writer_slot: u16, seq: u64) -> TxnId {

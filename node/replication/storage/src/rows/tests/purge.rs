@@ -9,6 +9,7 @@ use super::*;
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::space_reclamation::{Reclaimer, SpaceReclaimInputs};
 
+mod file_faults;
 mod trees;
 
 /// A purging row store with a single writer that treats every tombstone as already purged.
@@ -19,6 +20,8 @@ struct TestVolume {
     /// The oldest open snapshot. `None` means the latest state.
     oldest_snapshot: Option<u64>,
     random: u64,
+    /// The committed transactions, as an accept log would have them.
+    log: Vec<ChangeFeedItem>,
 }
 
 fn name(table: char, number: u64) -> Key {
@@ -38,7 +41,9 @@ fn bytes_on_disk(dir: &Path) -> u64 {
 
 impl TestVolume {
     fn new(stage: PurgeStage) -> TestVolume {
-        let mut rows = TestRowStore::open();
+        TestVolume::with_rows(TestRowStore::open(), stage)
+    }
+    fn with_rows(mut rows: TestRowStore, stage: PurgeStage) -> TestVolume {
         rows.writer.advance_purge_stage(stage).expect("stage");
         TestVolume {
             rows,
@@ -46,6 +51,7 @@ impl TestVolume {
             live: BTreeMap::new(),
             oldest_snapshot: None,
             random: 0x9e37_79b9_7f4a_7c15,
+            log: Vec::new(),
         }
     }
     fn at(seq: u64) -> VersionVector {
@@ -80,9 +86,8 @@ impl TestVolume {
         }
         self.seq += 1;
         let low = self.low();
-        self.rows
-            .writer
-            .apply(&[ChangeFeedItem::Commit(Arc::new(Txn { id, deps, writes, ..Txn::default() }))], &low);
+        self.log.push(ChangeFeedItem::Commit(Arc::new(Txn { id, deps, writes, ..Txn::default() })));
+        self.rows.writer.apply(&self.log[self.log.len() - 1..], &low);
     }
     fn flush(&mut self) {
         self.rows.writer.persist().expect("flush");

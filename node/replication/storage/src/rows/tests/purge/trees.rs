@@ -4,11 +4,11 @@ use super::*;
 use crate::rows::trees::{IndexId, TreeId};
 
 /// Returns a key of a table's only index.
-fn row(table: char, number: u64) -> Key {
+pub(super) fn row(table: char, number: u64) -> Key {
     key(&format!("{table}0000-{number:08}"))
 }
 
-fn tree_of(table: char) -> TreeId {
+pub(super) fn tree_of(table: char) -> TreeId {
     IndexId::of(&row(table, 0))
 }
 
@@ -26,7 +26,7 @@ impl TestVolume {
     fn load_index(&mut self, table: char) {
         (0..8).for_each(|part| self.write_part(table, part));
     }
-    fn trees(&self) -> Vec<TreeId> {
+    pub(super) fn trees(&self) -> Vec<TreeId> {
         self.rows.store.row_trees().into_iter().map(|(tree, _)| tree).collect()
     }
     fn file_ids(&self, tree: TreeId) -> Vec<std::ffi::OsString> {
