@@ -4,6 +4,7 @@
 mod boundary_values;
 mod ddl_crashes;
 mod disk;
+mod disk_filling;
 mod large_transactions;
 mod limits;
 mod schema_races;

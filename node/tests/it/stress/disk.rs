@@ -14,7 +14,7 @@ use crate::load::create_table;
 use crate::tmpfs::Tmpfs;
 
 /// Moves a stopped storage node's files to a small tmpfs. Returns `None` if one cannot be mounted.
-fn move_to_small_disk(path: &Path, mebibytes: u32) -> Option<Tmpfs> {
+pub(super) fn move_to_small_disk(path: &Path, mebibytes: u32) -> Option<Tmpfs> {
     let moved = path.with_extension("aside");
     std::fs::rename(path, &moved).expect("the node is stopped");
     let disk = Tmpfs::mount(path, mebibytes)?;
@@ -80,7 +80,7 @@ fn full_disks_fail_writes_quickly_allow_reads_and_recover() {
     assert_eq!(query_value(&mut connection, "SELECT COUNT(*) FROM journal WHERE id <= 51"), 51);
 }
 
-fn wait_until_purging(cluster: &PlaygroundFixture) {
+pub(super) fn wait_until_purging(cluster: &PlaygroundFixture) {
     for name in members(&cluster.status(), "storage").map(name_of) {
         let log = cluster.data().join(format!("logs/{name}.log"));
         let purging = || std::fs::read_to_string(&log).expect("a log").contains("stage=Active").then_some(());
