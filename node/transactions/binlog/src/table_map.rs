@@ -47,15 +47,19 @@ pub struct TableMap<'a> {
     pub columns: Vec<Column<'a>>,
     /// Each column's position, and the length of its prefix or 0.
     pub primary_key: Vec<[usize; 2]>,
+    /// Whether the first column is a generated invisible primary key. Otherwise a replica whose table has one takes it
+    /// for its own addition, and shifts the other columns.
+    pub has_generated_key: bool,
 }
 
 impl TableMap<'_> {
     /// Returns the event's body. `is_full` means `binlog_row_metadata = FULL`.
     pub fn encode(&self, is_full: bool) -> Vec<u8> {
         const EXACT_BIT_LENGTHS: u16 = 1;
+        const GENERATED_INVISIBLE_KEY: u16 = 4;
         let mut out = Vec::with_capacity(128);
         out.put_uint_le(self.id, 6);
-        out.put_u16_le(EXACT_BIT_LENGTHS);
+        out.put_u16_le(EXACT_BIT_LENGTHS | if self.has_generated_key { GENERATED_INVISIBLE_KEY } else { 0 });
         for name in [self.database, self.name] {
             put_with_length(&mut out, name.as_bytes());
             out.push(0);

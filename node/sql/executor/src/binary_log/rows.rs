@@ -1,6 +1,7 @@
 //! The events of a changed row.
 
 use node_binlog::{Change, Column, EventType, Origin, RowChange, TableMap, put_row_image};
+use node_sql_frontend::has_generated_primary_key;
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::Value;
@@ -33,6 +34,7 @@ fn table_map(table: &TableDef) -> TableMap<'_> {
             .map(|it| Column { name: &it.name, ty: &it.ty, nullable: it.nullable, visible: !it.invisible })
             .collect(),
         primary_key: primary_key.collect(),
+        has_generated_key: has_generated_primary_key(table),
     }
 }
 

@@ -147,7 +147,10 @@ impl Alteration<'_> {
             Method::Copy(Some("Adding foreign keys needs foreign_key_checks=OFF"))
         } else if !self.is_strict && self.kept_columns().any(|(old, new)| old.nullable && !new.nullable) {
             Method::Copy(Some("cannot silently convert NULL values, as required in this SQL_MODE"))
-        } else if self.old.primary().is_some() && !has_clustered_index(self.new) {
+        } else if self.old.primary().is_some()
+            && self.new.primary().is_none()
+            && !self.added_indexes().any(|index| can_cluster(self.new, index))
+        {
             Method::Copy(Some("Dropping a primary key is not allowed without also adding a new primary key"))
         } else if changes_virtual_columns && !self.only_changes_virtual_columns_and_plain_indexes() {
             Method::Copy(Some(VIRTUAL_COLUMN_REASON))
@@ -314,11 +317,9 @@ pub(super) fn column_with_id(table: &TableDef, id: u32) -> Option<&ColumnDef> {
 }
 
 /// Without a primary key, InnoDB orders the rows by a unique key that has no NULLs.
-fn has_clustered_index(table: &TableDef) -> bool {
+fn can_cluster(table: &TableDef, index: &IndexDef) -> bool {
     let is_required = |at: &usize| !table.columns[*at].nullable && !table.columns[*at].is_virtual();
-    let qualifies =
-        |index: &IndexDef| index.unique && index.prefixes.is_empty() && index.columns.iter().all(is_required);
-    table.primary().is_some() || table.indexes.iter().any(qualifies)
+    index.unique && index.prefixes.is_empty() && index.columns.iter().all(is_required)
 }
 
 pub(super) fn unsupported_clause_error(asked: &str, reason: Option<&str>, instead: &str) -> SqlError {

@@ -182,7 +182,9 @@ fn is_conversion_repeatable(
         (_, Bit(_)) => whole_number().is_some(),
         (_, Year) => whole_number().is_some_and(|number| number > 1900),
         (Float { .. } | Double { .. }, _) if type_class(new).is_number() => true,
-        (Float { .. } | Double { .. }, Enum { .. } | Set { .. }) => false,
+        (Float { .. } | Double { .. }, Enum { .. } | Set { .. }) => {
+            whole_number().is_some_and(|it| it < 100_000)
+        }
         // MySQL switches to an exponent for a number that exceeds the type's display width.
         (Float { .. } | Double { .. }, _) => {
             !type_class(new).is_temporal()
