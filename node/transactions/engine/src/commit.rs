@@ -10,7 +10,9 @@ use node_core::{locked_keys, purge};
 use node_store_api::row_store::{LockWait, StoreError, StoreTxn};
 
 use super::conflicts::base_heights;
+use super::outbox::LoggedTxn;
 use super::txn::EngineTxn;
+use super::write_set::WriteSet;
 use super::{CommitError, Proposal};
 
 impl EngineTxn {
@@ -18,20 +20,14 @@ impl EngineTxn {
     /// versions it has locked are still the newest. Storage nodes rely on this and check only later versions
     /// for conflicts.
     pub(super) fn compute_dependencies(&mut self) -> Result<VersionVector, StoreError> {
-        loop {
-            let read_positions = std::mem::take(&mut self.read_positions);
-            for (writer_slot, StreamPosition { epoch, seq }) in read_positions.iter() {
-                self.wait_until_applied(TxnId { writer_slot, epoch, seq })?;
-            }
-            let deps = (*self.engine.snapshots.latest_vector()).clone();
-            // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
-            // before those changes become visible in `deps`.
-            self.ensure_no_conflict()?;
-            // The read check of a parent row may just have moved to a version that `deps` does not include.
-            if deps.covers(&self.read_positions) {
-                return Ok(deps);
-            }
+        for (writer_slot, StreamPosition { epoch, seq }) in std::mem::take(&mut self.read_positions).iter() {
+            self.wait_until_applied(TxnId { writer_slot, epoch, seq })?;
         }
+        let deps = (*self.engine.snapshots.latest_vector()).clone();
+        // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
+        // before those changes become visible in `deps`.
+        self.ensure_no_conflict()?;
+        Ok(deps)
     }
 
     fn build_proposal(&mut self, deps: VersionVector, read_ranges: Vec<ReadCheck>) -> Proposal {
@@ -69,12 +65,20 @@ impl EngineTxn {
                 self.put(key, value)?;
             }
         }
-        self.with_outbox_entries(|txn| {
-            if !txn.commit_in_group()? {
-                while txn.propose()?.is_continue() {}
-            }
-            Ok(())
-        })
+        if self.has_parent_rows() {
+            // Each proposal can depend on newer versions of the parents, so it needs its own rank in the binary log.
+            let unstamped = self.finish_journal();
+            return self.commit_writes(&unstamped);
+        }
+        self.with_outbox_entries(|txn| txn.commit_writes(&[]))
+    }
+
+    /// A transaction with `unstamped` entries must be one that cannot join a commit group.
+    fn commit_writes(&mut self, unstamped: &[LoggedTxn]) -> Result<(), StoreError> {
+        if !self.commit_in_group()? {
+            while self.propose(unstamped)?.is_continue() {}
+        }
+        Ok(())
     }
 
     /// Fails with the cause of a rejection, if the commit that won can be found. A single statement does not wait for
@@ -91,11 +95,21 @@ impl EngineTxn {
     }
 
     /// Proposes the transaction once. Returns `Continue` if it was rejected and should be proposed again.
-    fn propose(&mut self) -> Result<ControlFlow<()>, StoreError> {
+    fn propose(&mut self, unstamped: &[LoggedTxn]) -> Result<ControlFlow<()>, StoreError> {
         let read_ranges = self.read_ranges();
-        let deps = self.compute_dependencies()?;
+        let deps = self.compute_dependencies_with_parents()?;
         let saved = self.save_for_retry().map(|saved| (saved, deps.clone()));
-        let proposal = self.build_proposal(deps, read_ranges);
+        self.with_stamped_entries(unstamped, |txn| {
+            let proposal = txn.build_proposal(deps, read_ranges);
+            txn.send_proposal(proposal, saved)
+        })
+    }
+
+    fn send_proposal(
+        &mut self,
+        proposal: Proposal,
+        saved: Option<(WriteSet, VersionVector)>,
+    ) -> Result<ControlFlow<()>, StoreError> {
         if proposal.writes.is_empty() {
             return self.commit_without_writes().map(ControlFlow::Break);
         }

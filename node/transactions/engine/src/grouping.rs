@@ -203,7 +203,7 @@ impl EngineTxn {
         };
         // The read check of a parent row follows that row's updates, which a group's read checks cannot do.
         let bytes = commit_groups::member_bytes(&self.locked, self.write_set.rows(), self.engine.config.mode);
-        let Some(bytes) = bytes.filter(|_| self.parents.keys.is_empty()) else {
+        let Some(bytes) = bytes.filter(|_| !self.has_parent_rows()) else {
             self.await_groups()?;
             self.engine.groups.update(|all, _| all.rebase(owner, &mut self.locked));
             return Ok(false);

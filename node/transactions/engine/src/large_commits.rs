@@ -27,7 +27,7 @@ use super::txn::EngineTxn;
 /// A transaction with at most this many locked keys checks its suspects before its next write or locking read.
 const PROMPT_CHECK_LOCKS_MAX: usize = 256;
 /// The number of suspects that are read at a time.
-const BATCH_KEYS: usize = 256;
+pub(super) const BATCH_KEYS: usize = 256;
 
 /// What large commits may have changed.
 #[derive(Debug, Default)]
@@ -110,18 +110,17 @@ impl EngineTxn {
         let Some((owner, _)) = &self.owner else { return Ok(()) };
         let spans: Vec<KeyRange> = suspects.spans.values().cloned().collect();
         let mut keys = self.engine.lock_manager.keys_within(*owner, &spans);
-        keys.retain(|key| !self.locked.get(key).is_some_and(|held| held.follows_row));
+        keys.retain(|key| {
+            !self.locked.get(key).is_some_and(|held| held.follows_row) && !self.defer_parent_change(key)
+        });
         keys.sort_unstable();
         let mut changes = Vec::new();
         for batch in keys.chunks(BATCH_KEYS) {
             self.engine.prefetch(self.read_context(), &mut batch.iter())?;
             for key in batch {
                 let newest = self.engine.read_point(self.read_context(), key, ReadView::Newest)?;
-                if let Some(RowVersion { ver, value }) = newest.filter(|newest| !before.sees(newest.ver.txn))
-                {
-                    // A parent row may have been deleted and inserted again. A child can follow that too, because its
-                    // commit then depends on the insert. A referenced secondary key has its own lock.
-                    changes.push(LockedKeyChange { key: key.clone(), ver, is_update: value.is_some() });
+                if let Some(RowVersion { ver, .. }) = newest.filter(|newest| !before.sees(newest.ver.txn)) {
+                    changes.push(LockedKeyChange { key: key.clone(), ver, is_update: false });
                 }
             }
         }

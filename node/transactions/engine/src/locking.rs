@@ -90,8 +90,8 @@ impl EngineTxn {
     /// Dooms the transaction if it has read an older version of one of the keys.
     pub(super) fn doom_if_overwritten(&mut self, changes: Vec<LockedKeyChange>) {
         for LockedKeyChange { key, ver, is_update } in changes {
-            if is_update {
-                self.follow_parent_update(&key, ver);
+            if is_update && self.defer_parent_change(&key) {
+                continue;
             }
             match self.locked.get(&key) {
                 Some(held) if held.height() < ver.height => {
@@ -443,7 +443,7 @@ impl EngineTxn {
         if let Some(notified) = self.notified_versions.remove(key).filter(|notified| read < notified.height) {
             return Err(self.lose_row(key, Some(notified.txn)));
         }
-        self.parents.keys.remove(key);
+        self.end_parent_lock(key, version);
         let before = self.locked.len();
         if !locked_keys::record_lock(&mut self.locked, key, mode, check, version) {
             return Err(self.lose_row(key, base.map(|base| base.txn)));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use node_binlog::{Change, Origin};
+use node_binlog::{Change, Origin, TransactionHeader};
 use node_core::ids::VersionVector;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::locked_keys::record_lock;
@@ -15,6 +15,9 @@ use node_store_api::row_store::StoreError;
 
 use super::is_catalog_key;
 use super::txn::EngineTxn;
+
+/// One transaction of the binary log: its header and its events.
+pub(super) type LoggedTxn = (TransactionHeader, Vec<u8>);
 
 /// Numbers the outbox entries of this process.
 #[derive(Debug, Default)]
@@ -48,16 +51,35 @@ impl EngineTxn {
         &mut self,
         commit: fn(&mut Self) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
+        let transactions = self.finish_journal();
+        if !transactions.is_empty() {
+            // This waits until the instance has applied everything that the transaction has read.
+            self.compute_dependencies()?;
+        }
+        self.with_stamped_entries(&transactions, commit)
+    }
+
+    /// Takes the journal's transactions.
+    pub(super) fn finish_journal(&mut self) -> Vec<LoggedTxn> {
         if self.journal.is_empty() {
-            return commit(self);
+            return Vec::new();
         }
         self.keep_tombstones();
-        let transactions: Vec<_> = std::mem::take(&mut self.journal).finish().collect();
-        // This waits until the instance has applied everything that the transaction has read.
-        self.compute_dependencies()?;
+        std::mem::take(&mut self.journal).finish().collect()
+    }
+
+    /// Runs `commit` with outbox entries that follow every commit which the instance has applied.
+    pub(super) fn with_stamped_entries<T>(
+        &mut self,
+        transactions: &[LoggedTxn],
+        commit: impl FnOnce(&mut Self) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        if transactions.is_empty() {
+            return commit(self);
+        }
         let (first, floor) = self.reserve_stamps(transactions.len() as u64);
         for (counter, (header, events)) in (first.counter..).zip(transactions) {
-            for (key, value) in outbox::rows(Stamp { counter, ..first }, floor, header, &events) {
+            for (key, value) in outbox::rows(Stamp { counter, ..first }, floor, *header, events) {
                 // No other transaction knows this key, so it needs neither a lock nor a read.
                 record_lock(&mut self.locked, &key, LockMode::Exclusive, false, None);
                 self.locked_key_bytes += key.len();

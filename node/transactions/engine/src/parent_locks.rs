@@ -1,8 +1,9 @@
 //! Locks on the parent rows of foreign keys in multi-master mode (`docs/rfcs/0009-foreign-keys.md`).
 //!
 //! A child row needs its parent to exist, but does not depend on the parent's other columns. When another instance
-//! updates a parent row, the child's transaction therefore moves its lock to the new version, and its proposal has
-//! a [parent check](node_core::parent_checks), which later updates do not invalidate.
+//! may have updated a parent row, the child's transaction only notes the key, so that no rate of updates can hold it
+//! up. Its commit reads those rows again, and its proposal has [parent checks](node_core::parent_checks), which later
+//! updates do not invalidate.
 //!
 //! While a storage node runs an earlier release, the proposal checks the exact version instead. If the storage
 //! nodes reject the commit because of an update, the transaction is proposed again. The same holds for an
@@ -11,17 +12,22 @@
 //! A storage node also rejects a seal or a read range if it lacks the details of an unseen commit. Such a
 //! transaction waits for those commits, and is proposed again unless one of them has doomed it.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use foldhash::HashSet;
-use node_core::ids::{Height, Key, KeyVersion, StreamPosition, TxnId, VersionVector};
+use node_core::cache::ReadView;
+use node_core::ids::{Height, Key, StreamPosition, TxnId, VersionVector};
 use node_core::locks::LockMode;
 use node_core::parent_checks;
 use node_core::txn::ReadCheck;
+use node_core::wire::RowVersion;
 use node_locks::runtime;
-use node_store_api::row_store::{ReadMode, StoreError, StoreTxn};
+use node_store_api::row_store::{ConflictKind, ReadMode, StoreError, StoreTxn};
 
+use super::conflicts::ConflictCause;
+use super::large_commits::BATCH_KEYS;
 use super::txn::EngineTxn;
 use super::write_set::WriteSet;
 
@@ -33,18 +39,12 @@ const UPDATE_RETRIES_MAX: u32 = 16;
 pub(super) struct ParentRowLocks {
     /// A key leaves this set when the transaction locks the row for any other purpose.
     pub(super) keys: HashSet<Key>,
-    /// How often a read check has moved to a newer version.
-    updates: u64,
+    /// The rows that may have changed while they were locked only as parents. Every proposal reads them again.
+    unverified: BTreeSet<Key>,
     /// The remaining retries of a transaction that updates a parent row. It is 0 for other transactions.
     update_retries: u32,
     /// When the storage nodes first rejected the transaction.
     first_rejection: Option<Instant>,
-}
-
-/// A copy of the transaction state that building a proposal consumes.
-pub(super) struct CommitRetryState {
-    write_set: WriteSet,
-    parent_updates: u64,
 }
 
 impl EngineTxn {
@@ -59,18 +59,15 @@ impl EngineTxn {
         }
         self.prepare_to_lock()?;
         self.acquire(key, LockMode::Shared, self.options.lock_wait)?;
-        // The transaction does not depend on the row yet, so a concurrent change only needs another read.
-        let version = loop {
-            self.notified_versions.remove(key);
-            let version = self.read_newest(key)?;
-            if let Some(version) = &version {
-                self.wait_until_applied(version.ver.txn)?;
-            }
-            let height = version.as_ref().map_or(Height(0), |version| version.ver.height);
-            if self.notified_versions.get(key).is_none_or(|notified| notified.height <= height) {
-                break version;
-            }
-        };
+        self.parents.keys.insert(key.clone());
+        let version = self.read_parent(key);
+        self.parents.keys.remove(key);
+        let mut version = version?;
+        if version.as_ref().is_none_or(|version| version.value.is_none()) {
+            // The lock on a missing row is an ordinary one, so no change of the row may go unnoticed.
+            self.parents.unverified.remove(key);
+            version = self.read_parent(key)?;
+        }
         self.record_lock(key, LockMode::Shared, true, version.as_ref())?;
         if version.is_none_or(|version| version.value.is_none()) {
             return self.lock_absent_key(key).map(|()| false);
@@ -80,6 +77,21 @@ impl EngineTxn {
         Ok(true)
     }
 
+    /// Reads a newly locked row. The transaction does not depend on it yet, so a reported change only needs another read.
+    fn read_parent(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
+        loop {
+            self.notified_versions.remove(key);
+            let version = self.read_newest(key)?;
+            if let Some(version) = &version {
+                self.wait_until_applied(version.ver.txn)?;
+            }
+            let height = version.as_ref().map_or(Height(0), |version| version.ver.height);
+            if self.notified_versions.get(key).is_none_or(|notified| notified.height <= height) {
+                return Ok(version);
+            }
+        }
+    }
+
     /// Implements [`StoreTxn::note_parent_update`].
     pub(super) fn allow_update_retries(&mut self) {
         if self.has_other_writers() {
@@ -87,16 +99,63 @@ impl EngineTxn {
         }
     }
 
-    /// Moves the read check of a parent row to the version that an update has written. Does nothing if the
-    /// transaction depends on the row's columns.
-    pub(super) fn follow_parent_update(&mut self, key: &Key, version: KeyVersion) {
-        if self.parents.keys.contains(key)
-            && let Some(locked) = self.locked.get_mut(key).filter(|locked| locked.height() < version.height)
+    /// Returns whether the transaction has locked a row only as a parent, or has yet to verify such a row.
+    pub(super) fn has_parent_rows(&self) -> bool {
+        !self.parents.keys.is_empty() || !self.parents.unverified.is_empty()
+    }
+
+    /// Leaves a possible change of a row to the commit, and returns true, if the row is locked only as a parent.
+    pub(super) fn defer_parent_change(&mut self, key: &Key) -> bool {
+        let Some(parent) = self.parents.keys.get(key) else { return false };
+        self.parents.unverified.insert(parent.clone());
+        true
+    }
+
+    /// Makes a parent row an ordinary locked row, on whose newly read `version` the transaction depends.
+    pub(super) fn end_parent_lock(&mut self, key: &Key, version: Option<&RowVersion>) {
+        if self.parents.keys.remove(key)
+            && let Some(RowVersion { ver, value: Some(_) }) = version
+            && let Some(locked) = self.locked.get_mut(key).filter(|locked| locked.height() < ver.height)
         {
-            locked.base = Some(version);
-            self.read_positions.advance(version.txn.writer_slot, version.txn.position());
-            self.parents.updates += 1;
+            locked.base = Some(*ver);
         }
+    }
+
+    /// Like [`EngineTxn::compute_dependencies`], but also moves the locks on parent rows to their versions as of the
+    /// result. Fails if one of those rows is gone.
+    pub(super) fn compute_dependencies_with_parents(&mut self) -> Result<VersionVector, StoreError> {
+        let deps = self.compute_dependencies()?;
+        if self.parents.unverified.is_empty() {
+            return Ok(deps);
+        }
+        let snapshot = self.engine.snapshots.take();
+        let deps = (*snapshot.vector).clone();
+        let verified = self.ensure_no_conflict().and_then(|()| self.verify_parents(&deps));
+        self.engine.snapshots.release(snapshot);
+        verified?;
+        self.ensure_readable().map(|()| deps)
+    }
+
+    fn verify_parents(&mut self, deps: &VersionVector) -> Result<(), StoreError> {
+        let keys: Vec<Key> =
+            self.parents.unverified.iter().filter(|key| self.locked.contains_key(*key)).cloned().collect();
+        for batch in keys.chunks(BATCH_KEYS) {
+            self.engine.prefetch(self.read_context(), &mut batch.iter())?;
+            for key in batch {
+                let found = self.engine.read_point(self.read_context(), key, ReadView::Snapshot(deps))?;
+                let live = found.as_ref().filter(|found| found.value.is_some()).map(|found| found.ver);
+                let locked = self.locked.get_mut(key).expect("the key is locked");
+                // After a large commit, the row may have been deleted and inserted again. The child then follows the
+                // insert. A referenced secondary key has its own lock.
+                if live.is_some() && self.parents.keys.contains(key) {
+                    locked.base = live;
+                } else if live != locked.base {
+                    let winner = found.and_then(|found| self.engine.other_writer(found.ver.txn));
+                    return Err(self.lose_conflict(ConflictCause::new(ConflictKind::Row, key, winner)));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Turns the read checks of the rows that are locked only as parents into parent checks.
@@ -110,26 +169,24 @@ impl EngineTxn {
 
     /// Returns whether a storage node can reject the transaction without a conflict.
     fn depends_on_unseen_commits(&self) -> bool {
-        !self.seals.is_empty() || self.gap_lock_count > 0 && self.has_cluster_gap_locks()
+        self.has_parent_rows()
+            || !self.seals.is_empty()
+            || self.gap_lock_count > 0 && self.has_cluster_gap_locks()
     }
 
-    /// Copies the state for another proposal, if a rejection need not be final.
-    pub(super) fn save_for_retry(&self) -> Option<CommitRetryState> {
-        let has_parents = !self.parents.keys.is_empty() || self.parents.update_retries > 0;
-        (has_parents || self.depends_on_unseen_commits()).then(|| CommitRetryState {
-            write_set: self.write_set.clone(),
-            parent_updates: self.parents.updates,
-        })
+    /// Copies the write set, which building a proposal consumes, if a rejection need not be final.
+    pub(super) fn save_for_retry(&self) -> Option<WriteSet> {
+        (self.parents.update_retries > 0 || self.depends_on_unseen_commits()).then(|| self.write_set.clone())
     }
 
     /// Restores a rejected transaction, and returns whether to propose it again, which it may be until the lock
     /// wait timeout expires. Fails if a commit has doomed the transaction.
     pub(super) fn prepare_retry(
         &mut self,
-        saved: CommitRetryState,
+        saved: WriteSet,
         deps: &VersionVector,
     ) -> Result<bool, StoreError> {
-        self.write_set = saved.write_set;
+        self.write_set = saved;
         self.ensure_no_conflict()?;
         let rejected = *self.parents.first_rejection.get_or_insert_with(runtime::now);
         if runtime::elapsed(rejected) >= self.options.lock_wait || self.options.killed.load(Ordering::Relaxed)
@@ -137,7 +194,7 @@ impl EngineTxn {
             return Ok(false);
         }
         // The commit that caused the rejection may not have reached this instance yet.
-        if self.parents.updates == saved.parent_updates && self.volume.barrier(&self.options.killed).is_ok() {
+        if self.volume.barrier(&self.options.killed).is_ok() {
             self.ensure_no_conflict()?;
         }
         // Unless another writer has made progress, the next proposal would only be rejected again.
@@ -146,8 +203,7 @@ impl EngineTxn {
             let txn = TxnId { writer_slot, epoch, seq };
             !deps.sees(txn) && self.engine.other_writer(txn).is_some()
         });
-        if self.parents.updates > saved.parent_updates || self.depends_on_unseen_commits() && has_new_commits
-        {
+        if self.depends_on_unseen_commits() && has_new_commits {
             return Ok(true);
         }
         let retries = self.parents.update_retries;

@@ -73,6 +73,6 @@ impl EngineTxn {
             true => self.volume.read_index(&self.options.killed)?,
             false => self.volume.barrier(&self.options.killed)?,
         }
-        self.ensure_no_conflict()
+        self.compute_dependencies_with_parents().map(drop)
     }
 }

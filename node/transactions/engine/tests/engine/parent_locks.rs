@@ -68,6 +68,30 @@ fn child_conflicts_with_every_other_change() {
 }
 
 #[test]
+fn child_commits_after_a_large_commit_unless_its_parent_is_gone() {
+    for (is_deleted, reads_parent) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (a, b, mut child) = insert_child();
+        let mut txn = a.begin();
+        match is_deleted {
+            true => txn.delete(key(PARENT)),
+            false => txn.put(key(PARENT), Bytes::from_static(b"updated")),
+        }
+        .expect("the lock is free");
+        a.link.next_outcome_unknown.store(true, Ordering::SeqCst);
+        txn.commit().expect_err("the outcome is unknown");
+        a.link.commit_late();
+        b.link.deliver();
+        if reads_parent {
+            assert_eq!(
+                child.get(&key(PARENT), ReadMode::Share).ok(),
+                (!is_deleted).then(|| value("updated"))
+            );
+        }
+        assert_eq!(is_conflict(child.commit()), is_deleted);
+    }
+}
+
+#[test]
 fn parent_that_is_also_read_with_a_lock_must_stay_unchanged() {
     for mode in [ReadMode::Share, ReadMode::Update] {
         let (a, b, mut child) = insert_child();
