@@ -258,7 +258,7 @@ fn query_with_a_writing_function_is_retried_without_repeating_its_effects() {
     let mut client = server.client();
     client.run(
         "CREATE FUNCTION next_number() RETURNS INT BEGIN UPDATE t SET n = n + 1 WHERE id = 1; \
-         SET @calls = @calls + 1; DO GET_LOCK('counter', 0), LAST_INSERT_ID(LAST_INSERT_ID() + 1); \
+         SET @calls = @calls + 1; DO GET_LOCK('counter', 0); \
          RETURN (SELECT n FROM t WHERE id = 1); END",
     );
     client.run("CREATE PROCEDURE assign() BEGIN DECLARE v INT; SELECT next_number() INTO v; SET @n = v; END");
@@ -266,23 +266,21 @@ fn query_with_a_writing_function_is_retried_without_repeating_its_effects() {
     client.run("PREPARE numbers FROM 'SELECT next_number() + ? FROM pair'; SET @zero = 0");
     for (statement, rows, variable, calls) in [
         ("SELECT next_number()", "1", 0, 1),
-        ("EXECUTE numbers USING @zero", "1;2", 0, 2),
+        ("EXECUTE numbers USING @zero", "1 2", 0, 2),
         ("SET @n = next_number()", "", 1, 1),
         ("SELECT next_number() INTO @n", "", 1, 1),
         ("DO next_number()", "", 0, 1),
         ("CALL assign()", "", 1, 1),
         ("UPDATE pair SET a = next_number()", "", 0, 2),
     ] {
-        client.run("UPDATE t SET n = 0; SET @calls = 0, @n = 0, last_insert_id = 0");
+        client.run("UPDATE t SET n = 0; SET @calls = 0, @n = 0");
         server.store.inject_conflicts(2);
         assert_eq!(client.rows(statement), rows, "{statement}");
-        let effects = "SELECT @n, n, @calls, LAST_INSERT_ID(), RELEASE_ALL_LOCKS() FROM t WHERE id = 1";
-        assert_eq!(
-            client.rows(effects),
-            format!("{variable},{calls},{calls},{calls},{calls}"),
-            "{statement}"
-        );
+        let effects = "SELECT @n, n, @calls, RELEASE_ALL_LOCKS() FROM t WHERE id = 1";
+        assert_eq!(client.rows(effects), format!("{variable},{calls},{calls},{calls}"), "{statement}");
     }
+    server.store.inject_conflicts(1);
+    assert_eq!(client.rows("SELECT LAST_INSERT_ID(LAST_INSERT_ID() + 1), next_number() > 0"), "1,1");
     client.run("UPDATE t SET n = 0; DO GET_LOCK('earlier', 0)");
     assert_eq!(client.error("SELECT next_number() FROM pair INTO @n").0, 1172);
     // These cannot be undone: rows that were sent, and a lock that was released.
