@@ -46,7 +46,8 @@ ALTER TABLE t TRUNCATE PARTITION p2
 CREATE TABLE parent (id INT PRIMARY KEY)
 CREATE TABLE a (id INT, FOREIGN KEY (id) REFERENCES parent (id)) ENGINE = MyISAM
 CREATE TABLE b (id INT, body TEXT) /*!50100 ENGINE = MEMORY */
-CREATE TABLE c (id INT) ENGINE = BLACKHOLE TABLESPACE missing ENCRYPTION = 'Y'
+CREATE TABLE c (id INT) ENGINE = BLACKHOLE -- error 1235
+CREATE TABLE c (id INT) ENGINE = CSV TABLESPACE missing ENCRYPTION = 'Y'
 SET default_storage_engine = MyISAM, sql_mode = ''
 CREATE TABLE d (id INT ENGINE_ATTRIBUTE '{}')
 ALTER TABLE d ENGINE = unknown, ALGORITHM = INPLACE
@@ -89,7 +90,8 @@ ALTER TABLE t ADD k VARBINARY(5) DEFAULT 'é', ADD l CHAR(5) DEFAULT 'я', ADD m
 ALTER TABLE t CONVERT TO CHARACTER SET latin1 -- error 1235
 
 -- Default collations
-SET collation_server = latin1_bin, default_collation_for_utf8mb4 = utf8mb4_general_ci
+SET default_collation_for_utf8mb4 = utf8mb4_general_ci -- error 1235
+SET collation_server = latin1_bin
 CREATE DATABASE other
 CREATE TABLE other.t (a CHAR(1) PRIMARY KEY, b CHAR(2) CHARSET utf8mb4 UNIQUE)
 INSERT INTO other.t VALUES ('é', '😀'), ('É', '😁')

@@ -76,6 +76,9 @@ const SESSION_CASES: &[(&str, &str, &str, &str)] = &[
         "DROP TABLE IF EXISTS heap; CREATE TABLE heap SELECT 5 AS a; SELECT my_row_id FROM heap",
         "1",
     ),
+    ("pseudo_thread_id", "999999", "SELECT CONNECTION_ID()", "999999"),
+    ("rand_seed1", "10000000", "SET rand_seed2 = 1000000; SELECT ROUND(RAND(), 6)", "0.028871"),
+    ("rand_seed2", "1000000", "SET rand_seed1 = 10000000; SELECT ROUND(RAND(), 6)", "0.028871"),
     ("sql_mode", "'PIPES_AS_CONCAT'", "SELECT 1 || 2", "12"),
     ("sql_notes", "0", "DROP TABLE IF EXISTS missing; SELECT @@warning_count", "0"),
     ("sql_quote_show_create", "0", "SHOW CREATE DATABASE app", "app,CREATE DATABASE app /*!40100"),
@@ -231,6 +234,11 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         "variables_limit_the_size_of_events_and_allow_other_types",
     ),
     (&["innodb_buffer_pool_size"], include_str!("large_tables.rs"), "buffer_pool_size_limits_the_cache"),
+    (
+        &["innodb_rollback_on_timeout"],
+        include_str!("variables.rs"),
+        "lock_wait_timeout_can_roll_back_the_transaction",
+    ),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];
 
@@ -544,6 +552,17 @@ fn writes_are_forwarded(cluster: &PlaygroundFixture) {
     assert_eq!(result(&mut idle, forwarded), "no row");
     // The row lock is released once the writer has ended the idle transaction.
     run(&mut admin, "UPDATE t SET n = 6 WHERE id = 1");
+}
+
+#[test]
+fn lock_wait_timeout_can_roll_back_the_transaction() {
+    let extra_spec = "  parameters:\n    innodb_rollback_on_timeout: 1\n    innodb_lock_wait_timeout: 1\n";
+    let cluster = PlaygroundFixture::up(&TestManifest { extra_spec, ..TestManifest::small() }, &[]);
+    let [mut holder, mut waiter] = [(); 2].map(|()| cluster.connect("cluster"));
+    run(&mut holder, "CREATE TABLE t (id INT PRIMARY KEY)");
+    assert_eq!(result(&mut holder, "BEGIN; INSERT INTO t VALUES (1)"), "no row");
+    assert_eq!(result(&mut waiter, "BEGIN; INSERT INTO t VALUES (2); INSERT INTO t VALUES (1)"), "1205");
+    assert_eq!(result(&mut waiter, "COMMIT; SELECT COUNT(*) FROM t"), "0");
 }
 
 #[test]

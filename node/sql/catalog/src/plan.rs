@@ -500,8 +500,9 @@ pub struct DeleteTarget {
 /// One assignment of a SET statement. Names are lowercase, and variable names omit the `@`.
 #[derive(Clone, Debug)]
 pub enum SetItem {
-    /// A system variable. A one-shot assignment applies only to the next transaction.
-    Variable { scope: VariableScope, name: String, value: SetValue, is_one_shot: bool },
+    /// A system variable. A one-shot assignment applies only to the next transaction, and `PERSIST_ONLY` only to
+    /// the next start.
+    Variable { scope: VariableScope, name: String, value: SetValue, is_one_shot: bool, persists_only: bool },
     /// A user variable, `@name`.
     User { name: String, value: SetValue },
     /// A local variable of the enclosing stored program.

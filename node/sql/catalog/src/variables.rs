@@ -4,6 +4,7 @@ mod authentication;
 mod binary_log;
 mod definitions;
 mod engine_version;
+mod hints;
 mod ineffective_settings;
 mod stored_program_scope;
 
@@ -30,7 +31,8 @@ use definitions::{
     display_value, validate_value,
 };
 pub use engine_version::{REMOVED_IN_8_4, selects_8_4};
-pub use ineffective_settings::{needs_restart, switches_binary_log};
+pub use hints::ReplacedVariables;
+pub use ineffective_settings::{check_engine_stores_rows, needs_restart, switches_binary_log};
 use stored_program_scope::ProgramVariableScope;
 
 /// Variables that affect query plans but are not part of the plan cache key.
@@ -466,6 +468,15 @@ impl SessionVariables {
     /// Fails if [`Self::set`] would fail, and changes nothing.
     pub fn check(&self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
         self.resolve_assignment(scope, self.globals.definition(name)?, to).map(drop)
+    }
+    /// Fails unless `SET PERSIST_ONLY` assigns the value in force, because an instance stores no variables.
+    pub fn check_persist_only(&self, name: &str, to: AssignedValue) -> SqlResult<()> {
+        let variable = self.globals.definition(name)?;
+        let (value, _) = self.resolve_assignment(VariableScope::Global, variable, to)?;
+        match value == Some(self.globals.value(variable.name)) {
+            true => Ok(()),
+            false => Err(SqlError::unsupported("SET PERSIST_ONLY: use a cluster parameter")),
+        }
     }
     /// Returns the value to store, or `None` for a session's DEFAULT, and any warning.
     fn resolve_assignment(

@@ -531,12 +531,14 @@ impl<'p> Interpreter<'p, '_> {
         mut execute: impl FnMut(&mut Self, &Statement) -> SqlResult<T>,
     ) -> SqlResult<T> {
         let mut retries = RetryBudget::default();
-        {
+        let replaced = {
             let mut session = self.runner.context().session.lock();
+            let replaced = session.variables.apply_hints(&piece.text)?;
             session.save_warning_counts();
             session.statement.rand_states.clear();
             session.begin_retry_scope();
-        }
+            replaced
+        };
         let result = loop {
             let plan = self.runner.translate(self.program, piece);
             let failed = match plan.and_then(|plan| execute(self, &plan.statement)) {
@@ -554,7 +556,11 @@ impl<'p> Interpreter<'p, '_> {
                 _ => break Err(failed.without_retry()),
             }
         };
-        self.runner.context().session.lock().end_retry_scope();
+        let mut session = self.runner.context().session.lock();
+        session.end_retry_scope();
+        if let Some(replaced) = replaced {
+            session.variables.restore_after_hints(replaced);
+        }
         result
     }
 

@@ -562,13 +562,15 @@ impl Session {
 
     /// Handles a statement error. Errors such as 1213 also roll back the transaction.
     fn abort_statement(&mut self, error: SqlError) -> SqlError {
-        if error.rolls_back_transaction()
-            && let Some(branch) = &mut self.transaction.branch
-        {
+        // A statement that waits for a schema change gets 1205 too, but is retried.
+        let is_timeout = error.code == SqlError::lock_timeout().code && error.retry_reason().is_none();
+        let rolls_back = error.rolls_back_transaction()
+            || is_timeout && self.context.session.lock().variables.is_enabled("innodb_rollback_on_timeout");
+        if rolls_back && let Some(branch) = &mut self.transaction.branch {
             branch.rollback_cause = Some(error.code);
             let txn = self.slot.lock().txn.take();
             drop(txn);
-        } else if error.rolls_back_transaction() || !self.keeps_transaction_open() {
+        } else if rolls_back || !self.keeps_transaction_open() {
             self.reset_transaction();
         }
         error

@@ -88,6 +88,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
                 Err(SqlError::new(1695, text))
             }
             SetItem::Variable { is_one_shot: true, .. } => Err(SqlError::transaction_in_progress()),
+            SetItem::Variable { persists_only: true, .. } => Err(SqlError::unsupported("SET PERSIST_ONLY")),
             SetItem::Variable { scope, name, value, .. } => {
                 let value = evaluate(value)?.map_or(AssignedValue::Default, AssignedValue::Value);
                 self.engine.check_assignment(*scope, name, &value, true)?;

@@ -23,6 +23,7 @@ use node_sql_catalog::plan::{CreateTableSelect, Ddl, TableReference};
 use node_sql_catalog::schema::indexes::{
     build_index_def, check_key_lengths, check_key_part, column_ordinal, longest_prefix, non_redundant_indexes,
 };
+use node_sql_catalog::variables::check_engine_stores_rows;
 use node_sql_functions::{Property, Volatility};
 use node_sql_parser::ast::{
     AlterAction, AlterItem, ColumnPosition, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec,
@@ -63,8 +64,7 @@ use crate::query::select::SelectOptions;
 /// Storage engine names that are accepted. All of them are treated as InnoDB.
 const ENGINES: &[&str] = &["InnoDB", "NDB", "NDBCLUSTER"];
 /// Storage engines that parse foreign keys and create their indexes, but do not keep the constraints.
-const ENGINES_WITHOUT_FOREIGN_KEYS: &[&str] =
-    &["MyISAM", "MEMORY", "HEAP", "MRG_MYISAM", "MERGE", "CSV", "ARCHIVE", "BLACKHOLE", "FEDERATED"];
+const ENGINES_WITHOUT_FOREIGN_KEYS: &[&str] = &["MyISAM", "MEMORY", "HEAP", "CSV", "ARCHIVE"];
 
 impl Binder<'_> {
     pub(crate) fn resolve_table_name(&self, name: &QualifiedName) -> SqlResult<TableName> {
@@ -77,6 +77,7 @@ impl Binder<'_> {
 
     /// Rejects an unknown storage engine (error 1286) and a row format that InnoDB does not support (1031).
     fn check_table_options(&self, options: &TableOptions, table: &str) -> SqlResult<()> {
+        options.engine.as_deref().map_or(Ok(()), check_engine_stores_rows)?;
         let known = |name: &String| {
             contains_ignore_case(name, ENGINES) || contains_ignore_case(name, ENGINES_WITHOUT_FOREIGN_KEYS)
         };

@@ -488,7 +488,13 @@ impl Binder<'_> {
                 let value = value.map_or(Ok(SetValue::Default), |value| self.bind_set_value(value))?;
                 let is_one_shot = prefix == VariablePrefix::AtSigns
                     && matches!(&*name, "transaction_isolation" | "transaction_read_only");
-                SetItem::Variable { scope, name, value, is_one_shot }
+                SetItem::Variable {
+                    scope,
+                    name,
+                    value,
+                    is_one_shot,
+                    persists_only: prefix == VariablePrefix::PersistOnly,
+                }
             }
         })
     }

@@ -22,7 +22,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("aurora_version() system? 288, session, not in defaults", |_, ctx| {
         Ok(ctx.instance.variables.get("aurora_version")?)
     }),
-    function("connection_id() unsigned!, session", |_, ctx| Ok(ctx.session.lock().connection_id.into())),
+    function("connection_id() unsigned!, session", |_, ctx| Ok(ctx.session.lock().pseudo_thread_id().into())),
     function("current_role() system? 288, session", |_, ctx| {
         let roles: Vec<String> = ctx.session.lock().roles.iter().map(AccountName::quoted).collect();
         Ok(if roles.is_empty() { "NONE".into() } else { roles.join(",").into() })
@@ -212,7 +212,8 @@ fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         "identity" | "last_insert_id" => to_sqlite_value(session.last_insert_id.into()),
         "warning_count" => session.previous_warning_counts.0.into(),
         "error_count" => session.previous_warning_counts.1.into(),
-        "pseudo_thread_id" => session.connection_id.into(),
+        "pseudo_thread_id" => session.pseudo_thread_id().into(),
+        "rand_seed1" | "rand_seed2" => 0_u64.into(),
         "timestamp" => Value::Double(session.statement.start_micros as f64 / 1e6),
         name => to_sqlite_value(session.variables.get(name)?),
     })
@@ -233,6 +234,12 @@ fn rand(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         let mut once = (first.0 % RANDOM_MAX, first.1 % RANDOM_MAX);
         let Some(call) = args.get(1).int() else { return Ok(next_random(&mut once)) };
         return Ok(next_random(ctx.session.lock().statement.rand_states.entry(call).or_insert(once)));
+    }
+    if let Some(seeds) = &mut ctx.session.lock().rand_seeds {
+        let mut state = [seeds.0, seeds.1].map(|seed| (seed % u64::from(RANDOM_MAX)) as u32).into();
+        let next = next_random(&mut state);
+        *seeds = (state.0.into(), state.1.into());
+        return Ok(next);
     }
     let mut state = match RAND_STATE.get() {
         Some(state) => state,

@@ -30,7 +30,7 @@ use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::ColumnType;
 
 pub use parser::ddl::table_option_order;
-pub use parser::hints::statement_time_limit;
+pub use parser::hints::{statement_time_limit, variable_hints};
 pub use parser::partitions::{assign_subpartitions, numbered_partitions};
 pub use parser::program::parse_program;
 pub use parser::replica_text::{rewrite_for_replica, without_overrides};

@@ -101,6 +101,10 @@ impl GlobalVariables {
             VariableAssignmentEffect::StoredOnly => {
                 Some(IneffectiveSetting::stored(variable, NO_SUCH_COMPONENT, value))
             }
+            VariableAssignmentEffect::Ignored if name.ends_with("_storage_engine") => {
+                let refusal = check_engine_stores_rows(&value.text()).err();
+                Some(IneffectiveSetting { refusal, ..reverted(NOT_IMPLEMENTED) })
+            }
             VariableAssignmentEffect::Ignored => Some(reverted(NOT_IMPLEMENTED)),
             VariableAssignmentEffect::Refused => {
                 Some(reverted(NOT_IMPLEMENTED).refused_with(unsupported("")))
@@ -217,6 +221,20 @@ impl GlobalVariables {
             self.put_with_linked_variable(variable.name, value);
         }
         Ok(())
+    }
+}
+
+/// Refuses the storage engines whose tables discard their rows or pass them to other tables. An InnoDB table can
+/// stand in for the other engines.
+///
+/// # Errors
+///
+/// Error 1235 for such an engine.
+pub fn check_engine_stores_rows(engine: &str) -> SqlResult<()> {
+    let refused = ["BLACKHOLE", "FEDERATED", "MERGE", "MRG_MYISAM"];
+    match refused.iter().find(|name| name.eq_ignore_ascii_case(engine)) {
+        Some(name) => Err(SqlError::unsupported(format!("the storage engine {name}"))),
+        None => Ok(()),
     }
 }
 

@@ -55,14 +55,14 @@ impl Session {
         }
         let writes = if self.faults.is_observed { self.faults.writes.clone() } else { Vec::new() };
         let characteristics = self.transaction.overrides;
-        let (warnings, counters, rand_states) = {
+        let (warnings, counters, rand_states, rand_seeds) = {
             let mut session = self.context.session.lock();
             // An earlier part of the statement, such as another assignment of SET, may have committed already.
             session.begin_retry_scope();
             session.statement.named_lock_changes = Some(NamedLockChanges::default());
             let counters =
                 (session.warning_count, session.last_insert_id, session.statement.last_insert_id_expr);
-            (session.warnings.clone(), counters, session.statement.rand_states.clone())
+            (session.warnings.clone(), counters, session.statement.rand_states.clone(), session.rand_seeds)
         };
         let mut retries_left = retries;
         let result = loop {
@@ -79,6 +79,7 @@ impl Session {
             session.warnings.clone_from(&warnings);
             (session.warning_count, session.last_insert_id, session.statement.last_insert_id_expr) = counters;
             session.statement.rand_states.clone_from(&rand_states);
+            session.rand_seeds = rand_seeds;
         };
         let mut session = self.context.session.lock();
         session.end_retry_scope();

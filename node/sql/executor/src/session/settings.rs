@@ -65,16 +65,20 @@ impl Session {
     }
 
     fn check_set_item(&self, item: &SetItem, assigned: Option<&Value>) -> SqlResult<()> {
-        let SetItem::Variable { scope, name, is_one_shot, .. } = item else { return Ok(()) };
+        let SetItem::Variable { scope, name, is_one_shot, persists_only, .. } = item else { return Ok(()) };
         if *is_one_shot && self.in_transaction() {
             return Err(SqlError::transaction_in_progress());
         }
         let to = assigned.cloned().map_or(AssignedValue::Default, AssignedValue::Value);
         self.engine.check_assignment(*scope, name, &to, self.in_transaction())?;
-        if is_gtid_purged(*scope, name) {
-            return Ok(());
+        let variables = &self.context.session.lock().variables;
+        if *persists_only {
+            variables.check_persist_only(name, to)
+        } else if is_gtid_purged(*scope, name) {
+            Ok(())
+        } else {
+            variables.check(*scope, name, to)
         }
-        self.context.session.lock().variables.check(*scope, name, to)
     }
 
     fn set_item(&mut self, item: &SetItem, assigned: Option<Value>) -> SqlResult<()> {

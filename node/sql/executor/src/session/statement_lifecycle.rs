@@ -99,6 +99,10 @@ impl Session {
         bound: Option<BindValues<'_>>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
+        let replaced = self.context.session.lock().variables.apply_hints(sql)?;
+        if replaced.is_some() {
+            self.set_statement_time();
+        }
         self.context.session.lock().begin_retry_scope();
         let mut retries = RetryBudget::default();
         let result = loop {
@@ -117,7 +121,11 @@ impl Session {
                 _ => break Err(failed.without_retry()),
             }
         };
-        self.context.session.lock().end_retry_scope();
+        let mut session = self.context.session.lock();
+        session.end_retry_scope();
+        if let Some(replaced) = replaced {
+            session.variables.restore_after_hints(replaced);
+        }
         result
     }
 

@@ -238,6 +238,8 @@ pub enum VariablePrefix {
     AtSigns,
     /// A scope, as in `SESSION name` or `@@session.name`.
     Scope,
+    /// The global scope, in a statement with `PERSIST_ONLY`.
+    PersistOnly,
 }
 
 /// The ALGORITHM, DEFINER and SQL SECURITY clauses of a view or stored program.

@@ -464,16 +464,21 @@ impl Parser<'_> {
             return Ok(Command::SetRole(self.parse_role_selection()?).into());
         }
         let (mut scope, mut persists_only) = (VariableScope::Session, false);
-        let set = Statement::Set(self.parse_list(|p| {
+        let mut assignments = self.parse_list(|p| {
             let at = usize::from(*p.peek() == TokenKind::AtAt);
             persists_only |= p.is_word_at(at, "PERSIST_ONLY") && !p.is_op_at(at + 1, "=");
             p.parse_set_assignment(&mut scope)
-        })?);
+        })?;
         if !persists_only {
-            return Ok(set);
+            return Ok(Statement::Set(assignments));
+        }
+        for assignment in &mut assignments {
+            if let SetAssignment::System { scope: VariableScope::Global, prefix, .. } = assignment {
+                *prefix = VariablePrefix::PersistOnly;
+            }
         }
         let required = vec![Privileges::SYSTEM_VARIABLES_ADMIN, Privileges::PERSIST_RO_VARIABLES_ADMIN];
-        Ok(Statement::Restricted { required, statement: Box::new(set) })
+        Ok(Statement::Restricted { required, statement: Box::new(Statement::Set(assignments)) })
     }
 
     fn parse_set_transaction(&mut self, scope: Option<VariableScope>) -> SqlResult<Statement> {

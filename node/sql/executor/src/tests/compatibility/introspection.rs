@@ -5,6 +5,27 @@ use node_sql_frontend::system_tables::table;
 use crate::tests::TestServer;
 
 #[test]
+fn a_setting_that_would_store_other_data_is_refused() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (a INT)");
+    for statement in [
+        "SET default_collation_for_utf8mb4 = utf8mb4_general_ci",
+        "SET GLOBAL ft_boolean_syntax = ' +-><()~*:\"\"&|'",
+        "SET default_storage_engine = blackhole",
+        "SET default_tmp_storage_engine = MRG_MyISAM",
+        "CREATE TABLE sink (a INT) ENGINE = BLACKHOLE",
+        "CREATE TABLE remote (a INT) ENGINE = FEDERATED CONNECTION = 'server/t'",
+        "ALTER TABLE t ENGINE = Blackhole",
+        "DELETE /*+ SET_VAR(sql_auto_is_null = ON) */ FROM t WHERE a IS NULL",
+        "SET PERSIST_ONLY time_zone = '+09:00'",
+    ] {
+        assert_eq!(client.error(statement).0, 1235, "{statement}");
+    }
+    client.run("SET default_collation_for_utf8mb4 = utf8mb4_0900_ai_ci; ALTER TABLE t ENGINE = MyISAM");
+    assert_eq!(client.rows("SELECT @@global.time_zone"), "SYSTEM");
+}
+
+#[test]
 fn a_setting_without_effect_warns_but_runs_no_handler() {
     let server = TestServer::new();
     let mut client = server.client();
@@ -15,7 +36,7 @@ fn a_setting_without_effect_warns_but_runs_no_handler() {
         format!("Warning,1235,Setting 'default_storage_engine' {warning}")
     );
     assert_eq!(client.rows("SELECT @@default_storage_engine"), "InnoDB");
-    assert_eq!(client.run("SELECT /*+ SET_VAR(foreign_key_checks = OFF) */ 1").done[0].warnings, 1);
+    assert_eq!(client.run("SELECT /*+ SET_VAR(sort_buffer_size = 16M) */ 1").done[0].warnings, 1);
     // Every dump contains these statements.
     assert_eq!(
         client.run("SET unique_checks = 0, sql_log_bin = 0, default_storage_engine = innodb").done[0]

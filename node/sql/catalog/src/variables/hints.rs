@@ -1,0 +1,49 @@
+//! Sets session variables for the duration of one statement, as the hint `SET_VAR` requests.
+
+use node_sql_parser::ast::VariableScope;
+use node_sql_parser::variable_hints;
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
+
+use super::{AssignedValue, SessionVariables};
+
+/// The session's own values of the variables that a statement's hints have replaced.
+#[derive(Debug)]
+pub struct ReplacedVariables(Vec<(&'static str, Option<Value>)>);
+
+impl SessionVariables {
+    /// Applies the hints of a statement, if it has any. Pass the result to [`Self::restore_after_hints`].
+    ///
+    /// # Errors
+    ///
+    /// Fails as SET would, and then changes nothing.
+    pub fn apply_hints(&mut self, sql: &str) -> SqlResult<Option<ReplacedVariables>> {
+        let mut values = Vec::new();
+        for (name, text) in variable_hints(sql, self.sql_mode()) {
+            let number = text.parse().map(Value::Int).ok();
+            let given =
+                number.or_else(|| text.parse().ok().filter(|_| name == "timestamp").map(Value::Double));
+            let given = AssignedValue::Value(given.unwrap_or(Value::Text(text)));
+            let (value, _) =
+                self.resolve_assignment(VariableScope::Session, self.globals.definition(name)?, given)?;
+            values.push((name, value));
+        }
+        Ok((!values.is_empty()).then(|| self.swap_values(values)))
+    }
+
+    /// Ends the effect of [`Self::apply_hints`].
+    pub fn restore_after_hints(&mut self, replaced: ReplacedVariables) {
+        self.swap_values(replaced.0);
+    }
+
+    fn swap_values(&mut self, values: Vec<(&'static str, Option<Value>)>) -> ReplacedVariables {
+        let replace = |(name, value): (&'static str, Option<Value>)| match value {
+            Some(value) => (name, self.overrides.insert(name, value)),
+            None => (name, self.overrides.remove(name)),
+        };
+        let replaced = ReplacedVariables(values.into_iter().map(replace).collect());
+        self.plan_generation += 1;
+        self.refresh_cached_values();
+        replaced
+    }
+}
