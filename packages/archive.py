@@ -1,6 +1,6 @@
 """Makes a container image (an archive that `docker load` and `podman load` take) without Docker.
 
-usage: archive.py FOLDER OUT.tar NAME
+usage: archive.py FOLDER OUT.tar NAME...
 
 The image holds the files of FOLDER. What it runs, and how, stands in the last part of the Dockerfile. Equal inputs give
 equal images.
@@ -68,12 +68,12 @@ def layer(folder: Path) -> bytes:
 
 
 def main() -> None:
-    if len(sys.argv) != 4:
+    if len(sys.argv) < 4:
         sys.exit(__doc__)
-    folder, out, name = Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3]
+    folder, out, names = Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3:]
     files = layer(folder)
-    save(out, name, files, configuration(DOCKERFILE.read_text()))
-    print(f"{name}: {len(files) / 1e6:.0f} MB uncompressed, in {out}")
+    save(out, names, files, configuration(DOCKERFILE.read_text()))
+    print(f"{names[0]}: {len(files) / 1e6:.0f} MB uncompressed, in {out}")
 
 
 main()

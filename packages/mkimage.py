@@ -30,4 +30,4 @@ with tarfile.open(fileobj=packed, mode="w") as archive:
         with Path(source).open("rb") as content:
             archive.addfile(entry, content)
 
-save(Path(out), name, packed.getvalue(), {"Entrypoint": entrypoint.split(), "Env": ["PATH=/bin"]})
+save(Path(out), [name], packed.getvalue(), {"Entrypoint": entrypoint.split(), "Env": ["PATH=/bin"]})

@@ -95,7 +95,7 @@ def main(out: str, name: str, directory: str) -> None:
     files = io.BytesIO()
     with tarfile.open(fileobj=files, mode="w", dereference=True) as layer:
         config = build(layer, Path(directory))
-    save(Path(out), name, files.getvalue(), config)
+    save(Path(out), [name], files.getvalue(), config)
 
 
 if __name__ == "__main__":

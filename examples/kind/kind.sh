@@ -17,6 +17,8 @@ context=kind-$cluster
 config=examples/kind/three-zones.yaml
 state=target/kind
 plugin=$state/bin/kubectl-aurora
+# The nodes also have the newest image under this name, which manifests can use.
+plain_image=localhost/borealis:dev
 
 step() { printf '\n==> %s\n' "$*"; }
 fail() {
@@ -87,10 +89,10 @@ cluster_exists() { grep -qx "$cluster" <<<"$(kind get clusters 2>/dev/null)"; }
 prepare_image() {
   if [ -n "${BINARY:-}" ]; then
     [ -x "$BINARY" ] || fail "$BINARY does not exist. Run the command without PREBUILT=1 to build it."
-    image=localhost/borealis:dev-$(cksum <"$BINARY" | cut -d ' ' -f 1)
+    image=$plain_image-$(cksum <"$BINARY" | cut -d ' ' -f 1)
     return
   fi
-  source_image=${IMAGE:-localhost/borealis:dev}
+  source_image=${IMAGE:-$plain_image}
   if [ -z "${IMAGE:-}" ]; then
     step "Building the image with $engine"
     # podman's default image format has no HEALTHCHECK.
@@ -99,27 +101,29 @@ prepare_image() {
   local layers
   layers=$("$engine" image inspect --format '{{.RootFS.Layers}}' "$source_image") \
     || fail "$engine has no image $source_image. Build or pull the image first."
-  image=localhost/borealis:dev-$(cksum <<<"$layers" | cut -d ' ' -f 1)
+  image=$plain_image-$(cksum <<<"$layers" | cut -d ' ' -f 1)
 }
 
 # Writes the image to image.tar and its binary to `borealis`, unless they are up to date.
 export_image() {
   [ "$(cat "$state/image-name" 2>/dev/null)" != "$image" ] || return 0
   step "Exporting the image $image"
+  has_new_image=true
   mkdir -p "$state/bin"
   rm -f "$state"/{image-name,image.tar,borealis}
   if [ -n "${BINARY:-}" ]; then
     packages/files.sh "$state/files" "$BINARY"
-    python3 packages/archive.py "$state/files" "$state/image.tar" "$image"
+    python3 packages/archive.py "$state/files" "$state/image.tar" "$image" "$plain_image"
     mv "$state/files/usr/bin/borealis-node" "$state/borealis"
     rm -rf "$state/files"
   else
     local container platform
     "$engine" tag "$source_image" "$image"
+    "$engine" tag "$image" "$plain_image"
     # kind cannot load an archive that lists platforms whose layers were never pulled. Only Docker 28 and later have the option.
     platform=$("$engine" image inspect --format '{{.Os}}/{{.Architecture}}' "$image")
-    "$engine" save --platform "$platform" --output "$state/image.tar" "$image" 2>/dev/null \
-      || "$engine" save --output "$state/image.tar" "$image"
+    "$engine" save --platform "$platform" --output "$state/image.tar" "$image" "$plain_image" 2>/dev/null \
+      || "$engine" save --output "$state/image.tar" "$image" "$plain_image"
     container=$("$engine" create "$image")
     "$engine" cp "$container:/usr/bin/borealis-node" "$state/borealis"
     "$engine" rm --volumes "$container" >/dev/null
@@ -149,7 +153,8 @@ create_cluster() {
 load_image() {
   local nodes
   nodes=$(kube get nodes -o jsonpath='{range .items[*]}{.metadata.name} {.status.images[*].names[*]} {"\n"}{end}')
-  grep -qvF " $image " <<<"$nodes" || return 0
+  # The nodes may have this image from an earlier run, while the plain name belongs to a later one.
+  [ -n "${has_new_image:-}" ] || grep -qvF " $image " <<<"$nodes" || return 0
   step "Loading the image into the nodes"
   run_kind load image-archive --name "$cluster" "$state/image.tar"
 }

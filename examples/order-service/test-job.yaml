@@ -18,7 +18,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: test
-          image: localhost/borealis:dev  # The image that the cluster runs.
+          image: localhost/borealis:dev  # `make kind` loads this. Elsewhere, name the image that the cluster runs.
           imagePullPolicy: IfNotPresent
           command: [borealis-node, playground, test]
           args:
