@@ -53,8 +53,9 @@ playground-build:
 	@$(if $(PREBUILT),,.ci/setup build)
 	@$(if $(PREBUILT),true,$(call build,debug) -p node --bin borealis-node)
 
-# Building the image's binary on the host reuses the build of `make playground`, but needs Cargo and Debian's packages.
-BUILDER ?= $(shell command -v cargo >/dev/null && [ -e /etc/debian_version ] && echo host || echo container)
+# Building the image's binary on the host reuses the build of `make playground`, but needs Debian's packages and the
+# Cargo of rustup, which is a link to rustup itself. A distribution's own Cargo is too old.
+BUILDER ?= $(shell [ -e /etc/debian_version ] && [ "$$(command -v cargo)" -ef "$$(command -v rustup)" ] && echo host || echo container)
 kind_binary = $(if $(IMAGE),,$(if $(PREBUILT)$(filter host,$(BUILDER)),$(TARGET)/$(or $(PROFILE),debug)/borealis))
 kind: ## Create a three-zone kind cluster, install the operator and apply MANIFEST; PROFILE=release builds for load tests
 	$(if $(filter-out host container,$(BUILDER)),$(error BUILDER is "$(BUILDER)"; use host or container))

@@ -1,6 +1,8 @@
-"""Tests of the build on a host without Rust, on another system than Linux, or with little memory."""
+"""Tests of the build and the plugin on a host without Rust, on another system than Linux, or with little memory."""
 
+import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -60,6 +62,22 @@ class HostWithoutRust(unittest.TestCase):
         assert self.run_command(".ci/setup", "image").returncode == 0
         assert "Rust is missing" in self.run_command(".ci/setup", "build", "image").stderr
 
+    @unittest.skipUnless(Path("/etc/debian_version").exists(), "other hosts always build in a container")
+    def test_kind_builds_on_the_host_only_with_the_cargo_of_rustup(self) -> None:
+        def builds_on_host() -> bool:
+            result = self.run_command("make", "--dry-run", "kind")
+            assert "kind.sh up" in result.stdout, result.stderr
+            return "cargo build" in result.stdout
+
+        assert not builds_on_host()
+        self.write_script("bin/cargo")
+        assert not builds_on_host()
+        self.write_script("bin/rustup")
+        assert not builds_on_host()
+        (self.root / "bin/cargo").unlink()
+        (self.root / "bin/cargo").symlink_to("rustup")
+        assert builds_on_host()
+
     def test_the_licence_file_says_that_it_is_incomplete(self) -> None:
         result = self.run_command(sys.executable, "packages/licenses.py")
         assert result.returncode == 0
@@ -81,3 +99,41 @@ class HostWithoutRust(unittest.TestCase):
                 self.write("sys/fs/cgroup/memory.max", f"{limit}\n")
                 result = self.run_command("packages/build_jobs.sh", str(self.root))
                 assert (result.stdout, result.stderr) == (f"{jobs}\n", "")
+
+
+class PluginInNode(unittest.TestCase):
+    """The plugin on a host that cannot run it. Like `docker exec`, this engine passes no signal on."""
+
+    ENGINE = """
+import subprocess, sys
+command = sys.argv[sys.argv.index("test-control-plane") + 1 :]
+sys.exit(subprocess.run(command, start_new_session=True).returncode)
+"""
+    PLUGIN = """
+import signal, sys, time
+signal.signal(signal.SIGINT, lambda *_: sys.exit(print("summary") or 3))
+print(*sys.argv[1:], input(), flush=True)
+time.sleep(20)
+"""
+
+    def test_an_interrupt_reaches_the_plugin_without_a_terminal(self) -> None:
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, source in (("engine", self.ENGINE), ("kubectl-aurora", self.PLUGIN)):
+            (directory / name).write_text(f"#!{sys.executable}{source}")
+            (directory / name).chmod(0o755)
+        # A background job inherits an ignored SIGINT, which a shell cannot trap.
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
+        with subprocess.Popen(
+            [ROOT / "examples/kind/plugin-in-node.sh", "engine", "test", "watch", "shop"],
+            env=os.environ | {"PATH": f"{directory}:{os.environ['PATH']}"},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        ) as script:
+            assert script.stdin
+            assert script.stdout
+            print("input", file=script.stdin, flush=True)
+            assert script.stdout.readline() == "watch shop input\n"
+            os.killpg(script.pid, signal.SIGINT)
+            assert (script.stdout.read(), script.wait()) == ("summary\n", 3)

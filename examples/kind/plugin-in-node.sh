@@ -38,5 +38,29 @@ case "$(subcommand "$@"): $* " in
     exit 1
     ;;
 esac
-[ ! -t 0 ] || node=(--tty "${node[@]}")
-exec "$engine" exec --interactive "${node[@]}" kubectl-aurora "$@"
+[ ! -t 0 ] || exec "$engine" exec --interactive --tty "${node[@]}" kubectl-aurora "$@"
+
+# Without a terminal, the engine passes no signal on to the plugin, so this script does.
+pid_file=/tmp/kubectl-aurora-$$-$RANDOM.pid
+forward_signal() { # NAME
+  must_wait=true
+  # shellcheck disable=SC2016 # The node's shell expands these.
+  "$engine" exec "${node[@]}" timeout 10 sh -c 'until [ -s "$1" ]; do sleep 0.1; done; kill -s "$2" "$(cat "$1")"' \
+    sh "$pid_file" "$1" </dev/null || true
+}
+trap 'forward_signal INT' INT
+trap 'forward_signal TERM' TERM HUP
+# In a process group of its own, the engine's client outlives a signal to this script's group.
+set -m
+# shellcheck disable=SC2016
+"$engine" exec --interactive "${node[@]}" sh -c 'echo $$ >"$0" && exec kubectl-aurora "$@"' "$pid_file" "$@" <&0 &
+client=$!
+set +m
+# A signal interrupts `wait`, and leaves the client running.
+must_wait=true
+while $must_wait; do
+  must_wait=false
+  wait "$client" && code=0 || code=$?
+done
+"$engine" exec "${node[@]}" rm -f "$pid_file" </dev/null 2>/dev/null || true
+exit "$code"
