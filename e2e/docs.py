@@ -45,6 +45,8 @@ MASKS = [
     (r"\b\d+(\.\d+)? (ms|s)\b", "DURATION"),
     (r"\d+ http://", "PID http://"),
     (r"http://127\.0\.0\.1:\d+", "URL"),
+    # `make kind` gives out ports in the order in which the clusters are added. quickstart.py connects to each.
+    (r"^((shop|orders)-\S+) 127\.0\.0\.1:300\d\d$", r"\1 NODE_PORT"),
     (r"Acknowledged (rows|orders): [1-9]\d*", r"Acknowledged \1: COUNT"),
     # The log of examples/order-service.
     (r"^\d\d:\d\d:\d\d |, \d+ retried", ""),
@@ -127,7 +129,7 @@ class Terminal:
     def __init__(self, session: "Session", step: Step) -> None:
         self.home, self.timeout_seconds = session.home, session.timeout_seconds
         self.expected: list[str] = []
-        self.log = session.home.parent / f"line-{step.line}.log"
+        self.log = session.home.parent / f"terminal-{len(session.terminals)}.log"
         variables = shlex.quote(str(session.variables))
         save = "" if step.marker == "background" else f"export -p >{variables}"
         with self.log.open("w") as log:

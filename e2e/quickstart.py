@@ -1,11 +1,13 @@
 """usage: quickstart.py TARGET_DIRECTORY PAGE
 
 Runs a page that uses `make kind` as it is written; see docs.py. The page's last block must delete the kind cluster.
-For the quickstart, first checks that the endpoints on the host have followed the failovers, and that recovery does not
-wait for the DNS cache.
+The quickstart follows the README's commands for kind, as it does for a newcomer. Before the cluster is deleted, the
+endpoints on the host must have followed the failovers, the example Job must start, and recovery must not wait for the
+DNS cache.
 """
 
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -17,7 +19,7 @@ from pathlib import Path
 
 from docs import ROOT, PageError, Session, Step, open_session, parse, wait_until
 
-QUICKSTART = ROOT / "docs/getting-started/kind.md"
+README, QUICKSTART = ROOT / "README.md", ROOT / "docs/getting-started/kind.md"
 # `make kind` creates a Kubernetes cluster in a single block.
 BLOCK_TIMEOUT_SECONDS = 600
 # The container engine needs the caller's environment, but these variables would change what the page's commands do.
@@ -29,6 +31,15 @@ STORAGE_NODES, WRITE_QUORUM = 6, 4
 RECOVERY_LIMIT_SECONDS = 2.0
 
 
+def printed_ports(session: Session) -> dict[str, str]:
+    """Return the host port of each endpoint, as `make kind` has printed it. Later runs must not have changed it."""
+    output = "".join(terminal.output() for terminal in session.terminals)
+    printed = set(re.findall(r"^(\S+) +127\.0\.0\.1:(\d+)$", output, re.MULTILINE))
+    if len(dict(printed)) != len(printed):
+        raise PageError(f"an endpoint's port has changed: {sorted(printed)}")
+    return dict(printed)
+
+
 class Client:
     """A client on the host with the administrator's password of one database cluster."""
 
@@ -36,20 +47,22 @@ class Client:
         self.session, self.environment = session, session.environment
         password = self.kubectl(f"get secret {cluster}-admin -o 'go-template={{{{base64decode .data.password}}}}'")
         self.environment = session.environment | {"MYSQL_PWD": password}
+        self.ports = printed_ports(session)
 
     def kubectl(self, arguments: str) -> str:
         return subprocess.check_output(
             ["kubectl", *shlex.split(arguments)], env=self.environment, text=True, timeout=120
         )
 
-    def query(self, port: int, statement: str) -> str | None:
+    def query(self, endpoint: str, statement: str) -> str | None:
         """Run a statement on a new connection. Return None if it fails."""
+        port = self.ports[endpoint]
         command = ["mysql", "-h127.0.0.1", f"-P{port}", "-uadmin", "--connect-timeout=5", "-Ne", statement, "app"]
         result = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=120, check=False)
         return result.stdout.strip() if result.returncode == 0 else None
 
-    def instance_at(self, port: int) -> str | None:
-        return self.query(port, "SELECT @@aurora_server_id")
+    def instance_at(self, endpoint: str) -> str | None:
+        return self.query(endpoint, "SELECT @@aurora_server_id")
 
 
 def require(condition: Callable[[], bool], description: str) -> None:
@@ -67,17 +80,26 @@ def check_failovers(shop: Client) -> str:
 
 
 def check_host_endpoints(shop: Client) -> str:
-    """After the page's failovers and its second `make kind`, each port must reach the documented endpoint."""
+    """After the page's failovers and each `make kind`, every printed port must reach its endpoint."""
     instances = ["shop-0", "shop-1", "shop-2"]
-    require(lambda: [shop.instance_at(30002 + n) for n in range(3)] == instances, "the instances of shop respond")
-    orders = Client(shop.session, "orders")
-    require(
-        lambda: all(orders.instance_at(30005 + n) == f"orders-{n}" for n in range(3)), "the writers of orders respond"
-    )
+    require(lambda: [shop.instance_at(name) for name in instances] == instances, "the instances of shop respond")
+    orders, writers = Client(shop.session, "orders"), ["orders-0", "orders-1", "orders-2"]
+    require(lambda: [orders.instance_at(name) for name in writers] == writers, "the writers of orders respond")
     writer = shop.kubectl("get auroracluster shop -o jsonpath={.status.writer}")
-    require(lambda: shop.instance_at(30000) == writer, f"the cluster endpoint routes to {writer}")
-    require(lambda: shop.instance_at(30001) in set(instances) - {writer}, "the reader endpoint routes to a replica")
+    require(lambda: shop.instance_at("shop-cluster") == writer, f"the cluster endpoint routes to {writer}")
+    replicas = set(instances) - {writer}
+    require(lambda: shop.instance_at("shop-cluster-ro") in replicas, "the reader endpoint routes to a replica")
     return "the cluster, reader and instance endpoints are reachable from the host"
+
+
+def check_example_job(client: Client) -> str:
+    """`orders` has not opted in to tests. That refusal shows that the unedited Job starts, connects and logs in."""
+    client.kubectl(f"apply --filename {shlex.quote(str(ROOT / 'examples/order-service/test-job.yaml'))}")
+    job = "job/order-service-test"
+    require(lambda: client.kubectl(f"get {job} -o jsonpath={{.status.failed}}") == "1", "the example Job has run")
+    if "has not opted in" not in (log := client.kubectl(f"logs {job}")):
+        raise PageError(f"the example Job did not reach orders: {log}")
+    return "the example Job finds its image and the cluster"
 
 
 def record_quorum_time(watch: "subprocess.Popen[str]", old_uids: list[str], times: list[float]) -> None:
@@ -95,9 +117,8 @@ def record_quorum_time(watch: "subprocess.Popen[str]", old_uids: list[str], time
 def check_storage_recovery(shop: Client) -> str:
     """Delete a quorum of storage pods under load. Their replacements have new addresses, which DNS caches hide."""
     shop.kubectl("wait auroracluster/shop --for=condition=Ready --timeout=90s")
-    require(
-        lambda: shop.query(30000, "CREATE TABLE IF NOT EXISTS r (id INT PRIMARY KEY)") is not None, "a table exists"
-    )
+    create = "CREATE TABLE IF NOT EXISTS r (id INT PRIMARY KEY)"
+    require(lambda: shop.query("shop-cluster", create) is not None, "a table exists")
     pods = "get pods -l app.kubernetes.io/instance=shop,app.kubernetes.io/component=storage"
     old_uids = shop.kubectl(f"{pods} -o jsonpath={{.items[*].metadata.uid}}").split()
     # The start time and the end time of each acknowledged write, by row ID.
@@ -108,7 +129,7 @@ def check_storage_recovery(shop: Client) -> str:
     def write_rows() -> None:
         for row in range(100_000):
             started = time.monotonic()
-            if shop.query(30000, f"INSERT INTO r VALUES ({row})") is not None:
+            if shop.query("shop-cluster", f"INSERT INTO r VALUES ({row})") is not None:
                 writes[row] = (started, time.monotonic())
             if stop.wait(0.05):
                 return
@@ -129,7 +150,7 @@ def check_storage_recovery(shop: Client) -> str:
             watch.terminate()
             writer.join()
     delay = min(ended for _, ended in writes.values() if ended > quorum_times[0]) - quorum_times[0]
-    if lost := set(writes) - set(map(int, (shop.query(30000, "SELECT id FROM r") or "").split())):
+    if lost := set(writes) - set(map(int, (shop.query("shop-cluster", "SELECT id FROM r") or "").split())):
         raise PageError(f"{len(lost)} of {len(writes)} acknowledged rows are missing")
     result = f"writes resumed {delay:.2f} s after a quorum of storage pods was ready"
     if delay > RECOVERY_LIMIT_SECONDS:
@@ -137,9 +158,34 @@ def check_storage_recovery(shop: Client) -> str:
     return result
 
 
+def readme_steps() -> list[Step]:
+    """Return the README's steps on kind. docs.sh skips them, and some of them are in its text."""
+    text = README.read_text().partition("\n## Run without Kubernetes")[0]
+    start, faults = parse(text)
+    *preparation, watch = start.commands.splitlines(keepends=True)
+    (deletion,) = re.findall(r"Run `(kubectl [^`]+)` in a second terminal", text)
+    # The error between the first two lines depends on the moment at which the pod stops.
+    first_write, _, next_write, summary = start.expected
+    # A reader takes longer than the deleted pod needs to return.
+    wait = "kubectl wait auroracluster/orders --for=condition=Ready --timeout=2m\n"
+    # `status` exits with 2 while the fault lasts.
+    fault_commands = re.sub(r"(kubectl aurora status \w+)", r"\1 || [ $? = 2 ]", faults.commands)
+    return [
+        Step(start.line, "", "".join(preparation)),
+        Step(start.line + len(preparation), "background", watch, [first_write]),
+        Step(start.line + len(preparation) + 1, "", f"{deletion}\n"),
+        Step(start.line, "later", expected=[next_write]),
+        Step(start.line, "ctrl-c", expected=[summary]),
+        Step(faults.line, "", wait + fault_commands),
+    ]
+
+
 def run_blocks(session: Session, page: Path, steps: list[Step]) -> None:
     started = time.monotonic()
-    session.run_all(steps)
+    try:
+        session.run_all(steps)
+    except PageError as error:
+        raise PageError(f"{page.name}, {error}") from error
     print(
         f"ok    {page.name}, lines {steps[0].line} to {steps[-1].line}: {time.monotonic() - started:.0f} s", flush=True
     )
@@ -157,13 +203,15 @@ def main(target: str, page: Path) -> int:
             session.environment[name] = os.environ.get(name, str(Path.home() / directory))
         session.environment["KUBECONFIG"] = str(session.home / ".kube/config")
         try:
+            if page.samefile(QUICKSTART):
+                run_blocks(session, README, readme_steps())
             run_blocks(session, page, steps)
             if page.samefile(QUICKSTART):
-                for check in (check_failovers, check_host_endpoints, check_storage_recovery):
+                for check in (check_failovers, check_host_endpoints, check_example_job, check_storage_recovery):
                     print(f"ok    {check(Client(session, 'shop'))}", flush=True)
             run_blocks(session, page, [clean_up])
         except PageError as error:
-            print(f"FAIL  {page.name}: {error}", flush=True)
+            print(f"FAIL  {error}", flush=True)
             state = ["kubectl", "--context=kind-borealis", "get", "auroraclusters,pods", "-A", "--request-timeout=10s"]
             subprocess.run(state, env=session.environment, check=False)
             return 1

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # usage: e2e/quickstart.sh [kind|stand-in]
-# Runs the quickstart on kind as it is written; see quickstart.py. The image is made from the debug build, unless IMAGE
-# names one. PAGE selects another page that starts with `make kind`, such as docs/tutorials/application.md.
+# Runs the README's commands for kind and then the quickstart, as they are written; see quickstart.py. The image is made
+# from the debug build, unless IMAGE names one. PAGE selects another page that starts with `make kind`, such as
+# docs/tutorials/application.md.
 #
 #   kind      Uses real kind, with Docker or podman. This is the default if kind is installed.
 #   stand-in  Uses the kind-like mode of e2e/cluster, with the version in KUBERNETES. Needs root.

@@ -65,6 +65,7 @@ def backed_figures() -> dict[str, list[str]]:
     """Map the start of each checked line to the figures that it must have, in order."""
     lost_rows = [*column(PLAYGROUND, "rows lost").values(), *column(KUBERNETES, "Rows lost").values()]
     return {
+        "With Docker or podman": sentence(BUILD_TIMES, r"about (\d+) minutes for the first build of `make kind`"),
         "Build and start a cluster": cell(BUILD_TIMES, "The first build", "Elapsed time"),
         "To run the Rust tests": cell(BUILD_TIMES, "`make test`", "Elapsed time"),
         "| One MySQL": throughput("single-master / mysql", "multi-master / mysql"),
