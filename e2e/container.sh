@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# usage: e2e/container.sh [--no-libraries]
+# usage: e2e/container.sh [--no-libraries | --only-compose]
 # The image in the place of mysql:8.0, by clients that were written for that. Ends with `N passed, N failed`.
 #
 # IMAGE names one that is there; otherwise one is made of the programs in ${CARGO_TARGET_DIR:-target}/debug, without Docker.
 # --no-libraries leaves out Compose, Testcontainers and the example's Python packages, which must be downloaded.
+# --only-compose leaves out all of those but Compose, whose program COMPOSE may name.
 # It runs on Docker, or as root on podman, which is installed where neither is there.
 set -uo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -12,6 +13,7 @@ tests=$root/e2e/containers libraries=$target/testcontainers
 work=$(mktemp -d)
 image=${IMAGE:-localhost/borealis:container-test} passed=0 failed=0 service='' heart=''
 name=borealis-container-test-$$
+compose_application=localhost/$name-shop
 # shellcheck source=e2e/skip.sh
 . "$root/e2e/skip.sh"
 # shellcheck source=e2e/containers/mysql_image.sh
@@ -20,6 +22,8 @@ name=borealis-container-test-$$
 . "$tests/application_image.sh"
 # shellcheck source=e2e/containers/running_application.sh
 . "$tests/running_application.sh"
+# shellcheck source=e2e/containers/compose_files.sh
+. "$tests/compose_files.sh"
 
 cleanup() {
   [ -z "$heart" ] || kill "$heart" 2>/dev/null
@@ -72,7 +76,8 @@ X
   export TESTCONTAINERS_CONNECTION_MODE=docker_host TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1
   # podman has systemd ask how containers are.
   while sleep 1; do
-    podman ps --quiet --filter "ancestor=$image" | xargs -r -n 1 podman healthcheck run
+    podman ps --quiet --filter "ancestor=$image" --filter "ancestor=$compose_application" \
+      | xargs -r -n 1 podman healthcheck run
   done >/dev/null 2>&1 &
   heart=$!
 else
@@ -118,6 +123,12 @@ clients_inside() {
     && engine exec "$name" borealis-node playground connect -- -e 'DO 1' \
     && engine exec "$name" borealis-node playground status
 }
+fails_over() {
+  local before
+  before=$(root_says 'INSERT INTO d.t VALUES (8); SELECT @@aurora_server_id') \
+    && engine exec "$name" borealis-node playground kill writer \
+    && same "$(root_says "DELETE FROM d.t WHERE a = 8; SELECT ROW_COUNT(), @@aurora_server_id != '$before'" | xargs)" '1 1'
+}
 # One program is all of them, by the name that it is called by.
 operator_inside() {
   [[ $(engine exec "$name" borealis-operator crd) == *'"kind": "CustomResourceDefinition"'* ]] \
@@ -155,20 +166,6 @@ service_of_a_job() {
 }
 
 # What was written for mysql:8.0. What each needs is fetched while the tests above run.
-get_compose() {
-  docker compose version || [ -x "$libraries/compose/bin/docker-compose" ] \
-    || micromamba create --yes --quiet --prefix "$libraries/compose" --channel conda-forge docker-compose=5
-}
-of_compose() {
-  local composer=(docker compose) code
-  docker compose version >/dev/null 2>&1 || composer=("$libraries/compose/bin/docker-compose")
-  composer+=(--project-name "$name" --file "$tests/compose.yaml")
-  "${composer[@]}" up --abort-on-container-exit --exit-code-from shop
-  code=$?
-  "${composer[@]}" logs --no-log-prefix shop
-  "${composer[@]}" down --volumes >/dev/null 2>&1
-  return $code
-}
 get_python() {
   [ -x "$libraries/python/bin/pytest" ] || {
     python3 -m venv "$libraries/python" && "$libraries/python/bin/pip" install --quiet --disable-pip-version-check \
@@ -221,11 +218,13 @@ mkdir -p "$libraries"
 declare -A getting
 users=(checkout orders compose python node go java)
 [ "${1:-}" != --no-libraries ] || users=()
+[ "${1:-}" != --only-compose ] || users=(compose)
 for who in "${users[@]}"; do
   "get_$who" >"$work/$who.log" 2>&1 &
   getting[$who]=$!
 done
 expect "MySQL's clients and the playground's commands work inside" clients_inside
+expect "after a failover, the published port leads to a new writer that has the rows" fails_over
 expect "the operator and kubectl's plugin are in it" operator_inside
 expect "playground test runs in it" finds_a_bug
 expect "it stops in time, and its volume keeps the rows" stop_and_start
@@ -235,7 +234,7 @@ expect "a service of a job in GitHub Actions" service_of_a_job
 check_mysql_image_behavior
 written_for_mysql checkout "playground test runs in an application's image"
 written_for_mysql orders "playground test judges an application that runs beside it"
-written_for_mysql compose "a compose file with a writer's URL and a reader's"
+written_for_mysql compose "the manual's Compose files: an application with two URLs, and a test that finds its bug"
 written_for_mysql python "Testcontainers for Python"
 written_for_mysql node "Testcontainers for Node.js" node npm
 written_for_mysql go "Testcontainers for Go" go
