@@ -223,6 +223,10 @@ container-test: suite-tools ## Test the image as a replacement for mysql:8.0, wi
 	@.ci/setup image
 	@$(stage) $@ 900 e2e/container.sh $(container_options)
 
+docker-test: ## Build the root Dockerfile on a Docker engine without a network, and test that image; needs root on Debian
+	@.ci/setup e2e image
+	@$(stage) $@ 5400 e2e/docker.sh
+
 compat-check: suite-tools ## Compare a sample of results with MySQL 8.0; needs MYSQL_HOME or micromamba
 	@if [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
 	  $(stage) $@ 900 python3 compat --parts statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \

@@ -25,7 +25,8 @@ jobs:
         run: |
           {
             printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test seeds-test' suites e2e
-            .ci/parts.py targets
+            # The job `image` builds the Dockerfile on its real base image.
+            .ci/parts.py targets | grep -vx docker-test
           } | jq --raw-input --null-input --raw-output '"targets=\([inputs])"' >>"$GITHUB_OUTPUT"
   check:
     name: ${{ matrix.targets }}
