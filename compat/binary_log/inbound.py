@@ -76,6 +76,44 @@ SCRIPTS = {
         "SET auto_increment_increment = 5",
         "ALTER TABLE t ADD serial INT AUTO_INCREMENT, ADD KEY (serial)",
     ],
+    "conversions whose values leave no choice": [
+        "CREATE TABLE t (id INT PRIMARY KEY, a BOOL, b BIT(1), c YEAR, d DOUBLE, e INT, f INT, g VARCHAR(9))",
+        "INSERT INTO t VALUES (1, 0, 0, 0, 0.1, 0, NULL, 'abcdef'), (2, 1, 1, 2024, -2.5, 1, 999, NULL)",
+        "ALTER TABLE t MODIFY a BIT(1), MODIFY b BOOL, MODIFY c SMALLINT, MODIFY d TEXT, MODIFY e ENUM('0', '1')",
+        "SET sql_mode = ''",
+        "ALTER TABLE t MODIFY f TINYINT NOT NULL, MODIFY g VARCHAR(3) NOT NULL",
+    ],
+    "numbering in a known order": [
+        "CREATE TABLE heap (a INT, KEY (a))",
+        *("INSERT INTO heap VALUES (3), (1)", "INSERT INTO heap VALUES (2)"),
+        "ALTER TABLE heap ADD id SERIAL FIRST",
+        "CREATE TABLE t (code VARCHAR(5) COLLATE utf8mb4_general_ci PRIMARY KEY)",
+        "INSERT INTO t VALUES ('b'), ('A'), ('_'), ('a b')",
+        "ALTER TABLE t ADD id SERIAL",
+    ],
+    "a generated primary key": [
+        "SET sql_generate_invisible_primary_key = ON",
+        "CREATE TABLE t (a INT)",
+        "ALTER TABLE t ADD b TEXT FIRST",
+        "INSERT INTO t VALUES ('b', 1)",
+    ],
+    "an exchanged partition": [
+        "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2",
+        "CREATE TABLE u (id INT PRIMARY KEY)",
+        "INSERT INTO t VALUES (1), (2), (3)",
+        "ALTER TABLE t EXCHANGE PARTITION p1 WITH TABLE u",
+    ],
+    "a definer that only the source has": [
+        "CREATE DEFINER = root@localhost VIEW v AS SELECT 1 AS a",
+        "CREATE DEFINER = root@localhost VIEW w AS SELECT a FROM v",
+        "DROP VIEW v, w",
+    ],
+    "loading time zones": [
+        "USE mysql",
+        "TRUNCATE TABLE time_zone_leap_second",
+        "INSERT INTO time_zone (Use_leap_seconds) VALUES ('N')",
+        "ALTER TABLE mysql.time_zone_leap_second ORDER BY Transition_time",
+    ],
     "a savepoint in double quotes": [
         "CREATE TABLE t (id INT)",
         "SET sql_mode = ANSI_QUOTES",
@@ -133,6 +171,13 @@ SCRIPTS = {
 }
 INSERT = "INSERT INTO t (id, doc) VALUES (5, '{\"a\": 1}')"
 PARTITION = "ALTER TABLE t PARTITION BY KEY (id) PARTITIONS 2"
+DOUBLE = "ALTER TABLE t MODIFY body DOUBLE"
+
+
+def unlogged(*statements: str) -> list[str]:
+    return ["SET sql_log_bin = 0", *statements, "SET sql_log_bin = 1"]
+
+
 # The replica's statements, the source's, the error, and the number of transactions to skip.
 REFUSALS = {
     "a duplicate": ([INSERT], [INSERT], 1062, 1),
@@ -152,9 +197,15 @@ REFUSALS = {
         1235,
         1,
     ),
+    "a number that MySQL formats differently": (
+        [DOUBLE, "UPDATE t SET body = 1e-7 / 3"],
+        [*unlogged(DOUBLE, "UPDATE t SET body = 1e-7 / 3"), "ALTER TABLE t MODIFY body TEXT"],
+        1235,
+        1,
+    ),
     "a KEY partition": (
         [PARTITION],
-        ["SET sql_log_bin = 0", PARTITION, "SET sql_log_bin = 1", "ALTER TABLE t TRUNCATE PARTITION p0"],
+        [*unlogged(PARTITION), "ALTER TABLE t TRUNCATE PARTITION p0"],
         1235,
         1,
     ),
@@ -265,6 +316,27 @@ def check_scripts(target: Target) -> None:
         require_equal(query(target.login, "SELECT id FROM app.log"), [{"id": 1}, {"id": 2}], name)
 
 
+def check_unknown_row_orders(target: Target) -> None:
+    """In each case, MySQL numbers the rows in another order than the log has inserted them."""
+    insert = "INSERT INTO heap VALUES (2), (1)"
+    cases = {
+        "overlapping transactions": ([], ["BEGIN", insert], ["INSERT INTO heap VALUES (3)"]),
+        "sorted rows": ([insert], ["ALTER TABLE heap ORDER BY n"], []),
+        "a former key": ([insert], ["CREATE UNIQUE INDEX n ON heap (n)", "DROP INDEX n ON heap"], []),
+    }
+    for name, (before, first, second) in cases.items():
+        target.empty_database()
+        with connect(target.source) as session:
+            for sql in ("CREATE TABLE heap (n INT NOT NULL)", *before, *first):
+                session.query(sql)
+            execute(target.source, second)
+            session.commit()
+        target.verify(name)
+        execute(target.source, ["ALTER TABLE heap ADD id SERIAL"])
+        target.require_error(1235, name)
+        target.call("skip_repl_error")
+
+
 def check_unreadable_events(target: Target, proxy: Proxy) -> None:
     """Each case continues after its cause is removed."""
     target.create_table()
@@ -346,6 +418,7 @@ def run(cache: Path, kills: int, seed: int) -> tuple[int, str]:
         transactions = int(by_gtids.status()["Executed_Gtid_Set"].rsplit("-", 1)[1])
         by_position.call("stop_replication")
         check_scripts(by_gtids)
+        check_unknown_row_orders(by_gtids)
         check_unreadable_events(by_gtids, proxy)
     cases = len(SCRIPTS) + len(REFUSALS)
     return cases, (

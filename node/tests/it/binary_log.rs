@@ -377,7 +377,7 @@ fn schema_changes_are_logged_as_a_replica_must_run_them() {
     run_all(
         &mut session,
         "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE) ENGINE=MyISAM; CREATE TABLE heap (a INT);
-        INSERT INTO keyed VALUES ('z'), ('a'); INSERT INTO heap VALUES (1);
+        INSERT INTO keyed VALUES ('z'), ('a'); INSERT INTO heap VALUES (1), (2);
         ALTER TABLE keyed ADD id SERIAL; ALTER TABLE heap ADD id SERIAL",
     );
     assert_eq!(query_value(&mut session, "SELECT id FROM keyed WHERE name = 'z'"), 2);

@@ -297,7 +297,8 @@ fn gtids_of_a_dump_are_stored_by_mysqls_rules_in_both_modes() {
 #[test]
 fn replica_on_8_4_gets_the_exact_definitions() {
     let source = PlaygroundFixture::up(&manifest(1), &[]);
-    let target = source.start_sibling(&format!("{}  engineVersion: \"8.4\"\n", manifest(1).yaml()), &[]);
+    let extra_spec = "  engineVersion: \"8.4\"\n  parameters:\n    require_secure_transport: \"OFF\"\n";
+    let target = source.start_sibling(&TestManifest { extra_spec, ..manifest(1) }.yaml(), &[]);
     let (mut writer, mut admin) = (source.connect("cluster"), target.connect("cluster"));
     follow(&mut admin, &login_of(&source), &json!({ "after_gtids": "" }));
     for sql in [
@@ -308,7 +309,7 @@ fn replica_on_8_4_gets_the_exact_definitions() {
         "ALTER TABLE t ADD body TEXT, COMPRESSION='zlib'",
         "SET sql_generate_invisible_primary_key = ON; CREATE TABLE heap (n INT)",
         "CREATE FUNCTION f() RETURNS INT MODIFIES SQL DATA RETURN 1",
-        "ALTER FUNCTION f COMMENT 'changed'",
+        "ALTER FUNCTION f CONTAINS SQL",
         "INSERT INTO t (session, n) VALUES (1, 1)",
     ] {
         run(&mut writer, sql);

@@ -160,7 +160,7 @@ mod tests {
             "CREATE TABLE t (a INT) /*!50100 ROW_FORMAT=COMPACT */",
             "ALTER TABLE t COMMENT 'a ROW_FORMAT=DYNAMIC /* for MySQL replicas */' ROW_FORMAT=REDUNDANT",
             "CREATE FUNCTION f() RETURNS INT MODIFIES SQL DATA RETURN 1",
-            "ALTER FUNCTION f COMMENT 'a'",
+            "ALTER FUNCTION f CONTAINS SQL",
         ] {
             let logged = rewrite_for_replica(sql, SqlMode::default(), "").unwrap();
             assert_ne!(logged, sql);
