@@ -302,7 +302,7 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 # The released name of restore-test.
 moments: restore-test
 
-compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,replication,blue-green
+compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,migration-histories,replicated-migrations,replication,blue-green
 	@python3 compat $(if $(PARTS),--parts $(PARTS))
 
 compat-part: suite-tools ## Fail if the comparisons of PARTS find an unknown difference; SEED=x and COUNT=N generate other cases

@@ -18,7 +18,7 @@ from comparison import NO_REFERENCE
 from explanations import explain, rules
 from page import put
 from report import Report
-from servers import KEPT, ROOT, mysql_home, mysql_version, run
+from servers import KEPT, MYSQL_RELEASES, ROOT, mysql_home, mysql_version, run
 from suites import Tools
 from workloads import WORKLOADS
 
@@ -95,6 +95,8 @@ def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
         reference = (
             "" if part in ("drivers", "migrations", "blue-green") else f"MySQL {mysql_version(mysql_home(KEPT))}, "
         )
+        if part in ("replicated-migrations", "migration-histories"):
+            reference = f"MySQL {' and '.join(mysql_version(mysql_home(KEPT, one)) for one in MYSQL_RELEASES)}, "
         report = parts.run(part, options, tools)
         report.origin = f"{reference}{time.strftime('%Y-%m-%d')} | {commit}"
         report.save(saved)

@@ -49,4 +49,6 @@ def explain(part: str, difference: Difference) -> Rule | None:
     """Returns the first rule that matches."""
     # The causes that are known for literals explain an error with parameters, but not a wrong result.
     shared = rules("random") if part == "parameters" and "error" in difference.found else []
+    if part == "replicated-migrations":
+        shared = rules("refusals")
     return next((rule for rule in rules(part) + shared if rule.matches(difference)), None)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import concurrent_migrations
 import drivers
+import migration_histories
 import workloads
 from applications import applications, installed, installed_applications
 from cases import cases
@@ -50,6 +51,7 @@ TITLES = {
     "privileges": "the privilege matrix: sets of grants against statements and system tables",
     "drivers": drivers.TITLE,
     "migrations": concurrent_migrations.TITLE,
+    "migration-histories": migration_histories.TITLE,
     "binary-log": "binary log readers under writer kills, in both modes",
     "replication": "replication from MySQL under faults on both sides",
     "blue-green": "a switchover with the blue/green plugins of AWS's JDBC and (corrected) Python wrappers, and Debezium",
@@ -172,6 +174,8 @@ def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
         return workloads.run(part, options.seed, case_count(part, options))
     if part == "privileges":
         return run_privileges(records=not options.is_sample)
+    if part == "migration-histories":
+        return migration_histories.judge()
     kills = options.count or (3 if options.is_sample else 20)
     if part == "blue-green":
         return run_blue_green(tools)

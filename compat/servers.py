@@ -1,4 +1,4 @@
-"""A MySQL 8.0 and a Borealis cluster of their own, stopped by whoever began them."""
+"""A MySQL and a Borealis cluster of their own, stopped by whoever began them."""
 
 import ctypes
 import json
@@ -18,6 +18,8 @@ ROOT = Path(__file__).parent.parent
 # Downloads, logs and reports.
 KEPT = ROOT / "target/compat"
 NODE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/borealis-node"
+# The release that is installed for each version of MySQL.
+MYSQL_RELEASES = {"8.0": "8.0.33", "8.4": "8.4.2"}
 
 
 # Borealis' administrator, and one of MySQL's by the same name: what both define belongs to the same.
@@ -47,6 +49,7 @@ def example_manifest(
     parameters: Mapping[str, str] | None = None,
     *,
     is_small: bool = False,
+    version: str | None = None,
 ) -> Iterator[Path]:
     """Yields a copy of an example manifest without the archive, which the comparisons do not use."""
     lines = (ROOT / f"examples/{name}.yaml").read_text().splitlines(keepends=True)
@@ -54,6 +57,8 @@ def example_manifest(
         # The result of a statement does not depend on replicas, and every node costs CPU time.
         smaller = {"  instances: 3\n": "  instances: 1\n", "    nodes: 6\n": "    nodes: 3\n"}
         lines = [smaller.get(line, line) for line in lines]
+    if version:
+        lines.insert(lines.index("spec:\n") + 1, f'  engineVersion: "{version}"\n')
     if parameters:
         lines += [] if "  parameters:\n" in lines else ["  parameters:\n"]
         start = lines.index("  parameters:\n") + 1
@@ -74,7 +79,7 @@ def apart() -> None:
 
 
 class MySql:
-    """A MySQL 8.0 that is started again when it ends by itself."""
+    """A MySQL that is started again when it ends by itself."""
 
     name = "MySQL"
 
@@ -157,17 +162,22 @@ def mysql_version(home: Path) -> str:
     return run(home / "bin/mysqld", "--version").split()[2]
 
 
-def mysql_home(directory: Path) -> Path:
-    """Where MySQL 8.0 is: MYSQL_HOME, the PATH, or else what micromamba gets from conda-forge."""
+def mysql_home(directory: Path, version: str = "8.0") -> Path:
+    """Where MySQL is: MYSQL_HOME (MYSQL_84_HOME for 8.4), the PATH, or else what micromamba gets from conda-forge."""
     found = shutil.which("mysqld")
-    places = [os.environ.get("MYSQL_HOME"), Path(found).parent.parent if found else None, directory / "mysql"]
+    variable, home = (
+        ("MYSQL_HOME", directory / "mysql") if version == "8.0" else ("MYSQL_84_HOME", directory / "mysql-8.4")
+    )
+    places = [os.environ.get(variable), Path(found).parent.parent if found else None, home]
     for place in filter(None, places):
         mysqld = Path(place) / "bin/mysqld"
-        if mysqld.exists() and " 8.0." in run(mysqld, "--version"):
+        if mysqld.exists() and f" {version}." in run(mysqld, "--version"):
             return Path(place)
     if not shutil.which("micromamba"):
-        raise SystemExit("MySQL 8.0 is missing: set MYSQL_HOME to where its bin/mysqld is, or install micromamba")
-    home, packages = directory / "mysql", ("mysql-server=8.0.33", "mysql-client=8.0.33")
+        raise SystemExit(
+            f"MySQL {version} is missing: set {variable} to where its bin/mysqld is, or install micromamba"
+        )
+    packages = (f"mysql-{name}={MYSQL_RELEASES[version]}" for name in ("server", "client"))
     run("micromamba", "create", "--yes", "--prefix", home, "--channel", "conda-forge", *packages)
     return home
 
@@ -182,9 +192,10 @@ class Borealis:
         parameters: Mapping[str, str] | None = None,
         *,
         is_small: bool = False,
+        version: str | None = None,
     ) -> None:
         self.directory = directory
-        with example_manifest(mode, parameters, is_small=is_small) as manifest:
+        with example_manifest(mode, parameters, is_small=is_small, version=version) as manifest:
             run(
                 NODE,
                 "playground",

@@ -28,6 +28,7 @@ WORKLOADS = {
     "stored-programs": Workload("random procedures, functions and triggers with handlers", 2_000, 150),
     "changes": Workload("random scripts of changes with triggers, views and foreign keys", 1_000, 60),
     "refusals": Workload("random scripts of five everyday migrations", 1_000, 60),
+    "replicated-migrations": Workload("random migrations with replicas, on MySQL 8.0 and 8.4", 1_000, 80),
     "transaction-control": Workload("random scripts that start, end and configure transactions", 2_000, 60),
     "forwarding": Workload(
         "random sessions on a forwarding replica, compared with the writer", 200, 20, is_small=False
@@ -41,8 +42,13 @@ WORKLOADS = {
 
 def run(part: str, seed: int, count: int) -> Report:
     workload = WORKLOADS[part]
-    with server_pair(workload.mode, is_small=workload.is_small, has_fixed_plans=True) as servers:
-        cases = list(compare(part, servers, seed, count))
+    if part == "replicated-migrations":
+        import replicated_migrations
+
+        cases = list(replicated_migrations.compare(seed, count))
+    else:
+        with server_pair(workload.mode, is_small=workload.is_small, has_fixed_plans=True) as servers:
+            cases = list(compare(part, servers, seed, count))
     differences = [replace(one, case=str(number)) for number, one in enumerate(cases) if one]
     identical = len(cases) - len(differences)
     verdicts = Counter(one.verdict or verdict(one.found) for one in differences)
