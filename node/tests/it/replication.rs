@@ -256,6 +256,7 @@ fn blocked_replica_shows_its_lag_and_what_it_waits_for() {
     run(&mut admin, "STOP REPLICA");
     assert_eq!(result(&mut admin, states), "OFF,OFF");
     assert_eq!(result(&mut admin, "SELECT MASTER_POS_WAIT('mysql-bin-changelog.000001', 4)"), "NULL");
+    assert_eq!(result(&mut admin, "START REPLICA IO_THREAD"), "1235");
     for setting in ["replica_exec_mode = IDEMPOTENT", "sql_slave_skip_counter = 1"] {
         assert_eq!(result(&mut admin, &format!("SET GLOBAL {setting}")), "1235");
     }

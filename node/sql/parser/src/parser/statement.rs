@@ -96,10 +96,17 @@ impl Parser<'_> {
         if word == "RESET" {
             self.skip_word("ALL");
         }
-        while word != "RESET"
-            && self.skip_any_keyword(&["IO_THREAD", "SQL_THREAD", "RELAY_THREAD"]).is_some()
-            && self.skip_op(",")
-        {}
+        let mut threads = Vec::new();
+        while word != "RESET" && (threads.is_empty() || self.skip_op(",")) {
+            let Some(thread) = self.skip_any_keyword(&["IO_THREAD", "SQL_THREAD", "RELAY_THREAD"]) else {
+                break;
+            };
+            threads.push(thread);
+        }
+        // The changes would also be applied.
+        if word == "START" && !threads.is_empty() && !threads.contains(&"SQL_THREAD") {
+            return Err(SqlError::unsupported("START REPLICA IO_THREAD without SQL_THREAD"));
+        }
         if let Some(channel) =
             self.parse_if_keyword("FOR CHANNEL", Self::parse_string)?.filter(|name| !name.is_empty())
         {
