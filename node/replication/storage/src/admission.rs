@@ -32,11 +32,14 @@ impl DiskAdmission {
         DiskAdmission { headroom: budget.measure(), budget, voted, missed, claimed: 0, is_space_low: false }
     }
 
-    /// Releases the claims of the transactions that are applied or aborted, and measures the disk.
-    pub(crate) fn measure(&mut self, applied: &VersionVector) -> DiskHeadroom {
+    /// Releases the claims of the transactions that are applied or aborted, and measures the disk. The accept
+    /// log no longer repeats the transactions up to `ordered`.
+    pub(crate) fn measure(&mut self, ordered: &VersionVector, applied: &VersionVector) -> DiskHeadroom {
         for (claim, txns) in [(DiskClaim::Votes, &mut self.voted), (DiskClaim::Missed, &mut self.missed)] {
             txns.retain(|txn, _| !applied.sees(*txn));
-            self.budget.set_claim(claim, txns.values().sum());
+            let bytes =
+                txns.iter().map(|(txn, bytes)| if ordered.sees(*txn) { bytes / LOG_FACTOR } else { *bytes });
+            self.budget.set_claim(claim, bytes.sum());
         }
         (self.headroom, self.claimed) = (self.budget.measure(), 0);
         self.is_space_low = self.headroom.available < 2 * self.headroom.reserve || self.budget.has_shortage();

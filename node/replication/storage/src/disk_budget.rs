@@ -1,6 +1,6 @@
 //! Accounts for the disk space that a storage node has promised but not yet used (`docs/rfcs/0004-storage-node-disks.md`).
 //!
-//! Whoever accepts data *claims* the space that it will take in the row store. Everything optional, such as a vote or a
+//! A thread that accepts data *claims* the space that it will take in the row store. Everything optional, such as a vote or a
 //! compaction, uses only the *available* space, which is the free space minus all claims.
 //!
 //! Invariant: a claim is released only after its data has been written, or after another claim has replaced it.

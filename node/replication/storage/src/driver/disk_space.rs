@@ -30,7 +30,7 @@ impl StorageDriver {
         }
         self.disk_checked = Some(now);
         let applied = self.shared.applied.lock().clone();
-        let headroom = self.admission.measure(&applied);
+        let headroom = self.admission.measure(self.state_machine.acceptor().ordering().ordered(), &applied);
         let full = headroom.available < headroom.reserve || self.shared.budget.is_compaction_overdue();
         let reserve_available = headroom.available_to_commits >= headroom.last_floor()
             && self.shared.stall_reason.lock().is_none();

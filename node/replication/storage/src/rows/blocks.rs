@@ -35,7 +35,11 @@ impl RowStore {
         let limit = (request.bytes_max as usize).clamp(1, BLOCK_BYTES_MAX);
         let (mut scan, dead) =
             self.with_stable_dead_ranges(|| self.scan((&start, end.as_ref()), request.reverse, limit))?;
-        if !request.newest && !request.from.covers(&scan.complete_from) {
+        let is_complete = match request.newest {
+            true => scan.at.covers(&self.purged.unstored_history.read()),
+            false => request.from.covers(&scan.complete_from),
+        };
+        if !is_complete {
             return Err(RowStoreError::SnapshotTooOld);
         }
         // Check whether purging is active only after starting the scan, so that the result accounts for any

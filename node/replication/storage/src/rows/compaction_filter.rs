@@ -41,6 +41,8 @@ pub(super) struct PurgeState {
     pub(super) dead_ranges: RwLock<Arc<DeadRanges>>,
     /// Records of the transactions covered by this version vector may be removed.
     pub(super) records: RwLock<VersionVector>,
+    /// The versions that these transactions supersede may be missing, although not all of them are applied yet.
+    pub(super) unstored_history: RwLock<VersionVector>,
     /// Set while the row store is closing, to abort running compactions.
     pub(super) cancelled: AtomicBool,
 }

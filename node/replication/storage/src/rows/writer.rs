@@ -9,7 +9,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use node_core::connected_instances::is_version_needed;
 use node_core::ids::{Key, StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::purge::{PurgeStage, is_purge_floor_version};
 use node_core::storable;
@@ -261,9 +260,7 @@ impl RowWriter {
                     // The write was already applied, or a newer version has been copied from a peer.
                     Some(stored) if stored.ver.height >= version.ver.height => continue,
                     Some(stored) if may_replace => {
-                        if is_version_needed(&self.low, txn) {
-                            batch.add(&write.key, &stored, txn);
-                        }
+                        batch.add(&write.key, &stored, txn);
                         if version.value.is_none() {
                             let garbage = 2 * write.key.len() + version_bytes(&stored) + TOMBSTONE_BYTES;
                             deletions.push((rows.len(), garbage as u64));

@@ -25,6 +25,7 @@ impl RowWriter {
         *self.store.purged.tombstones.write() = VersionVector::new();
         *self.store.purged.dead_ranges.write() = Default::default();
         *self.store.purged.records.write() = base.clone();
+        *self.store.purged.unstored_history.write() = VersionVector::new();
         (self.garbage, self.deferred) = (GarbageEstimate::default(), None);
         for keyspace in [&self.store.latest, &self.store.history, &self.store.txns, &self.store.meta] {
             keyspace.clear().map_err(self.store.store_error("clear"))?;

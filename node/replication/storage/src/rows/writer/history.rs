@@ -51,6 +51,7 @@ impl HistoryBatch {
 impl RowWriter {
     /// Rebuilds the list of superseded versions after a restart.
     pub(super) fn load_superseded_versions(&mut self) -> Result<(), RowStoreError> {
+        *self.store.purged.unstored_history.write() = self.reached.meet(&self.complete_from);
         let mut found: HashMap<TxnId, Option<Vec<Vec<u8>>>> = HashMap::new();
         for guard in self.store.history.iter() {
             let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
@@ -93,6 +94,7 @@ impl RowWriter {
         }
         tracing::warn!(%until, "the disk has no room for old row versions, so older snapshots can no longer be read");
         self.low.join(until);
+        self.store.purged.unstored_history.write().join(until);
         self.store.memtable.advance_complete_from(until);
         self.persist_complete_from().map(|()| false)
     }

@@ -229,3 +229,23 @@ fn interrupted_huge_transaction_is_not_stored_twice() {
     }
     assert_eq!((volume.stored_keys(), volume.rows.store.latest.table_count()), (64, 1));
 }
+
+#[test]
+fn rows_that_a_huge_transaction_has_replaced_without_history_are_not_read_as_missing() {
+    let (mut volume, _disk) = TestVolume::on_faulty_disk(false);
+    volume.commit([name('t', 0)], Some(1 << 20));
+    volume.flush();
+    volume.commit([name('t', 0)], None);
+    let ChangeFeedItem::Commit(txn) = volume.log[1].clone() else { panic!("a commit") };
+    volume = volume.crash();
+    volume.set_disk_full(true);
+    let mut writes = txn.writes.clone();
+    let mut next_batch = || Ok(std::mem::take(&mut writes));
+    volume.rows.writer.write_to_sstables(txn.id, &mut Key::new(), &mut next_batch).expect("written");
+    let compared =
+        |volume: &TestVolume| volume.rows.store.read_block_to_compare(&Key::new(), 1 << 20).map(drop);
+    assert!(matches!(compared(&volume), Err(RowStoreError::SnapshotTooOld)));
+    volume = volume.crash();
+    assert!(matches!(compared(&volume), Err(RowStoreError::SnapshotTooOld)));
+    assert!(compared(&volume.replay()).is_ok());
+}
