@@ -19,8 +19,7 @@ const MEASURE_DIVISOR: u64 = 16;
 pub(crate) struct DiskAdmission {
     budget: Arc<DiskBudget>,
     headroom: DiskHeadroom,
-    voted: BTreeMap<TxnId, u64>,
-    missed: BTreeMap<TxnId, u64>,
+    claims: BTreeMap<TxnId, u64>,
     /// The bytes claimed since the last measurement. `headroom` already lacks them.
     claimed: u64,
     is_space_low: bool,
@@ -28,19 +27,28 @@ pub(crate) struct DiskAdmission {
 
 impl DiskAdmission {
     pub(crate) fn new(budget: Arc<DiskBudget>) -> DiskAdmission {
-        let (voted, missed) = Default::default();
-        DiskAdmission { headroom: budget.measure(), budget, voted, missed, claimed: 0, is_space_low: false }
+        DiskAdmission {
+            headroom: budget.measure(),
+            budget,
+            claims: BTreeMap::new(),
+            claimed: 0,
+            is_space_low: false,
+        }
     }
 
     /// Releases the claims of the transactions that are applied or aborted, and measures the disk. The accept
     /// log no longer repeats the transactions up to `ordered`.
     pub(crate) fn measure(&mut self, ordered: &VersionVector, applied: &VersionVector) -> DiskHeadroom {
-        for (claim, txns) in [(DiskClaim::Votes, &mut self.voted), (DiskClaim::Missed, &mut self.missed)] {
-            txns.retain(|txn, _| !applied.sees(*txn));
-            let bytes =
-                txns.iter().map(|(txn, bytes)| if ordered.sees(*txn) { bytes / LOG_FACTOR } else { *bytes });
-            self.budget.set_claim(claim, bytes.sum());
+        self.claims.retain(|txn, _| !applied.sees(*txn));
+        let (mut queued, mut unordered) = (0, 0);
+        for (txn, bytes) in &self.claims {
+            match ordered.sees(*txn) {
+                true => queued += bytes / LOG_FACTOR,
+                false => unordered += bytes,
+            }
         }
+        self.budget.set_claim(DiskClaim::Queued, queued);
+        self.budget.set_claim(DiskClaim::Votes, unordered);
         (self.headroom, self.claimed) = (self.budget.measure(), 0);
         self.is_space_low = self.headroom.available < 2 * self.headroom.reserve || self.budget.has_shortage();
         self.headroom
@@ -56,7 +64,7 @@ impl DiskAdmission {
 
     /// Returns whether the node may vote on a transaction.
     pub(crate) fn admit_proposal(&mut self, txn: &Txn) -> bool {
-        if self.has_claim(txn.id) {
+        if self.claims.contains_key(&txn.id) {
             return true;
         }
         let (bytes, headroom) = (LOG_FACTOR * stored_txn_bytes(txn), self.headroom);
@@ -64,34 +72,25 @@ impl DiskAdmission {
         let fits = headroom.available >= bytes + headroom.reserve
             || headroom.available >= bytes + headroom.deletion_floor() && frees_space(&txn.writes)
             || headroom.available >= bytes + headroom.last_floor() && may_use_last_reserve(&txn.writes);
-        if fits {
-            self.voted.insert(txn.id, bytes);
-        }
-        self.record(fits, bytes)
+        self.record(txn.id, fits, bytes)
     }
 
-    /// Returns whether the node may store a transaction that a write quorum has accepted without it.
-    pub(crate) fn admit_missed(&mut self, txn: &Txn) -> bool {
-        if self.has_claim(txn.id) {
+    /// Returns whether the node may store a transaction that a write quorum has accepted without it. The oldest one
+    /// may use the space of later transactions, which cannot be applied without it.
+    pub(crate) fn admit_missed(&mut self, txn: &Txn, is_oldest: bool) -> bool {
+        if self.claims.contains_key(&txn.id) {
             return true;
         }
         let (bytes, headroom) = (LOG_FACTOR * stored_txn_bytes(txn), self.headroom);
-        let fits = headroom.available_to_commits >= bytes + headroom.catch_up_floor()
-            || headroom.available_to_commits >= bytes + headroom.last_floor()
-                && may_use_last_reserve(&txn.writes);
-        if fits {
-            self.missed.insert(txn.id, bytes);
-            self.headroom.available_to_commits -= bytes;
-        }
-        self.record(fits, bytes)
+        let available = if is_oldest { headroom.available_to_commits } else { headroom.available };
+        let fits = available >= bytes + headroom.catch_up_floor()
+            || available >= bytes + headroom.last_floor() && may_use_last_reserve(&txn.writes);
+        self.record(txn.id, fits, bytes)
     }
 
-    fn has_claim(&self, txn: TxnId) -> bool {
-        self.voted.contains_key(&txn) || self.missed.contains_key(&txn)
-    }
-
-    fn record(&mut self, fits: bool, bytes: u64) -> bool {
+    fn record(&mut self, txn: TxnId, fits: bool, bytes: u64) -> bool {
         if fits {
+            self.claims.insert(txn, bytes);
             self.headroom.available = self.headroom.available.saturating_sub(bytes);
             self.claimed += bytes;
         } else {
@@ -133,9 +132,10 @@ mod tests {
         assert!(admitted(&PENDING_DELETION_PREFIX, Some(1)) > 500);
         assert!(admission.admit_proposal(&txn(1, b"row", Some(50_000))), "a repeated proposal has its space");
         assert!(
-            admission.admit_missed(&txn(9_000, b"row", Some(50_000))),
+            admission.admit_missed(&txn(9_000, b"row", Some(50_000)), true),
             "later votes do not block a commit"
         );
-        assert!(!admission.admit_missed(&txn(9_001, b"row", Some(300_000))));
+        assert!(!admission.admit_missed(&txn(9_001, b"row", Some(1)), false));
+        assert!(!admission.admit_missed(&txn(9_002, b"row", Some(350_000)), true));
     }
 }

@@ -457,6 +457,7 @@ fn reclaim(
     if !shared.is_member() {
         if !writer.is_compacting()? {
             writer.resume_compaction()?;
+            writer.delete_unused_files()?;
         }
         return Ok(RECLAIM_RETRY);
     }

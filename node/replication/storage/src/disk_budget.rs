@@ -45,12 +45,12 @@ pub(crate) fn stored_txn_bytes(txn: &Txn) -> u64 {
 /// The data for which space is claimed.
 #[derive(Clone, Copy)]
 pub(crate) enum DiskClaim {
-    /// Transactions that the node has voted on, and has not applied.
+    /// Transactions that are undecided, or wait for an earlier one.
     Votes,
     /// Bulk payloads whose transactions are not yet queued for the row store.
     Uploads,
-    /// Committed transactions that the node has received without a vote, and has not applied.
-    Missed,
+    /// Transactions that are queued for the row store.
+    Queued,
     /// Bulk payloads whose rows are not yet durable.
     Payloads,
     Memtable,
@@ -79,7 +79,7 @@ pub(crate) struct DiskHeadroom {
     pub(crate) free: u64,
     /// The free space minus all claims.
     pub(crate) available: u64,
-    /// The free space minus the claims of committed transactions. A missed transaction may use this space, because
+    /// The free space minus the claims of the transactions that can be applied. A missed transaction may use this space, because
     /// the later transactions cannot be applied without it.
     pub(crate) available_to_commits: u64,
     /// The node refuses ordinary writes that would leave less available space than this.
@@ -119,7 +119,7 @@ impl DiskBudget {
         let (committed, undecided) = {
             let claims = self.claims.lock();
             let unwritten = claims.flushable().saturating_sub(claims.written);
-            let committed = unwritten.saturating_add(claims.bytes[DiskClaim::Missed as usize]);
+            let committed = unwritten.saturating_add(claims.bytes[DiskClaim::Queued as usize]);
             (committed, claims.sum([DiskClaim::Votes, DiskClaim::Uploads]))
         };
         let (free, reserve) =

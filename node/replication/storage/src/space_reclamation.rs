@@ -31,7 +31,7 @@ const PURGE_AGE: Duration = Duration::from_secs(10);
 const RECORD_AGE: Duration = Duration::from_secs(60);
 const RECORD_BYTES_MIN: u64 = 4 << 20;
 /// After the disk has been full for this long, stored transactions no longer wait for an unavailable peer or archive.
-const UNDELIVERED_AGE: Duration = Duration::from_secs(30);
+const UNDELIVERED_AGE: Duration = Duration::from_secs(60);
 /// While space is low, a search for garbage that has freed too little is repeated at this interval.
 const SEARCH_RETRY_INTERVAL: Duration = Duration::from_secs(15);
 /// Used instead of [`FLUSH_AGE`], [`PURGE_AGE`] and [`RECORD_AGE`] while disk space is low.

@@ -20,7 +20,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 /// These replace the intervals above and [`bulk_payloads::IDLE_TIMEOUT`] while space is low.
 const LOW_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const LOW_SPACE_SWEEP_INTERVAL: Duration = Duration::from_secs(2);
-const LOW_SPACE_IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Longer than a writer waits for the other nodes to find room for a payload.
+const LOW_SPACE_IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
 impl StorageDriver {
     pub(super) fn check_disk_if_due(&mut self, now: Instant) {
@@ -78,16 +79,23 @@ impl StorageDriver {
         match work {
             DriverInput::Requests { connection, requests } => requests.retain(|request| {
                 let is_new = |txn| !self.state_machine.acceptor().has_undecided_state(txn);
+                let lacks_payload = |txn| {
+                    !self.shared.bulk_payloads.has_payload_for(txn) && self.shared.budget.has_shortage()
+                };
                 let txn = match request {
+                    // Otherwise the writer would wait for this node's vote, and keep sending a payload that does not fit.
+                    Request::Propose(txn) if txn.bulk.is_some() && is_new(txn.id) && lacks_payload(txn) => {
+                        txn.id
+                    }
                     Request::Propose(txn) if is_new(txn.id) && !self.admission.admit_proposal(txn) => txn.id,
                     // A recovery sends `Prepare` first, so this is the second round of a refused proposal.
                     Request::Accept { txn, body: Some(body), .. }
-                        if is_new(*txn) && !self.admission.admit_missed(body) =>
+                        if is_new(*txn) && !self.admission.admit_missed(body, false) =>
                     {
                         *txn
                     }
                     Request::Decide { txn, body: Some(body), .. } => {
-                        return !is_new(*txn) || self.admission.admit_missed(body);
+                        return !is_new(*txn) || self.admission.admit_missed(body, false);
                     }
                     _ => return true,
                 };
@@ -99,7 +107,10 @@ impl StorageDriver {
             DriverInput::Replies { .. } if !self.shared.is_member() => {}
             DriverInput::Replies { replies, .. } => replies.retain_mut(|reply| {
                 let Reply::Fetched { bodies, .. } = reply else { return true };
-                let fitting = bodies.iter().take_while(|body| self.admission.admit_missed(body)).count();
+                let fitting = (0..)
+                    .zip(&*bodies)
+                    .take_while(|(at, body)| self.admission.admit_missed(body, *at == 0))
+                    .count();
                 // Without any of its bodies, the reply would mean that the peer no longer has the transactions.
                 let is_usable = fitting > 0 || bodies.is_empty();
                 bodies.truncate(fitting);

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use fjall::{AbstractTree, Keyspace};
 
-use super::{ROW_TABLES, RowStore, RowStoreError, RowWriter};
+use super::{JOURNAL_BYTES_MAX, ROW_TABLES, RowStore, RowStoreError, RowWriter};
 
 /// With this many overlapping runs in a tree's first level, the node refuses writes until they are merged.
 const OVERDUE_RUNS: usize = 64;
@@ -136,8 +136,13 @@ impl RowStore {
         self.ingest(keyspace, bytes.sum::<usize>() as u64, fill).map(drop)
     }
 
-    /// Returns whether rows may be written through fjall's journal, which blocks while compactions are behind.
+    /// Returns whether rows may be written through fjall's journal, which blocks while compactions are behind, and holds
+    /// a second copy of the rows.
     pub(super) fn can_write_through_journal(&self) -> bool {
+        self.is_worker_compacting() && self.budget.measure().available > 4 * JOURNAL_BYTES_MAX
+    }
+
+    fn is_worker_compacting(&self) -> bool {
         self.has_worker && !self.has_postponed_compaction.load(Ordering::Relaxed)
     }
 }
@@ -145,7 +150,7 @@ impl RowStore {
 impl RowWriter {
     /// Starts a postponed compaction if it fits now, and returns whether it did. No compaction may be running.
     pub(crate) fn resume_compaction(&mut self) -> Result<bool, RowStoreError> {
-        if self.store.can_write_through_journal() && !self.store.budget.is_compaction_overdue() {
+        if self.store.is_worker_compacting() && !self.store.budget.is_compaction_overdue() {
             return Ok(false);
         }
         let mut due = self.store.keyspaces();

@@ -58,7 +58,8 @@ impl RowWriter {
         self.quarantine = 0;
         (self.applied, self.durable, self.reached) = (base.clone(), base.clone(), base.clone());
         self.dirty = true;
-        Ok(())
+        // The copy may need the space of the discarded rows.
+        self.delete_unused_files()
     }
 
     /// Finishes copying all rows from another storage node and makes them durable. Snapshots older than
