@@ -76,8 +76,7 @@ impl<'t> RebuildComparison<'t> {
                 self.is_cell_repeatable(before, (column, value), has_warnings)
             });
         let mut key_columns = self.numbered_by.iter().flatten().flat_map(|index| &index.columns);
-        self.has_same_key_order &=
-            key_columns.all(|at| sorts_as_in_mysql(&self.old.columns[*at].ty, &old_row[*at]));
+        self.has_same_key_order &= key_columns.all(|at| sorts_as_in_mysql(self.old, *at, &old_row[*at]));
     }
 
     fn is_cell_repeatable(
@@ -196,10 +195,12 @@ fn is_conversion_repeatable(
 }
 
 /// Returns whether a key's value has the same place among all such values in MySQL.
-fn sorts_as_in_mysql(ty: &ColumnType, value: &Value) -> bool {
+fn sorts_as_in_mysql(table: &TableDef, column: usize, value: &Value) -> bool {
+    let ty = &table.columns[column].ty;
     let Some(collation) = ty.collation() else { return true };
     match collation.name() {
         _ if matches!(ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => false,
+        _ if collation.has_unicode_weights() && table.has_legacy_weights() => false,
         "utf8mb4_0900_ai_ci" | "utf8mb4_0900_bin" => true,
         // The older collations pad with spaces, which MySQL sorts after a control character such as a tab.
         name => {
