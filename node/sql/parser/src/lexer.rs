@@ -74,7 +74,7 @@ impl<'a> Lexer<'a> {
 
     fn next_token(&mut self) -> SqlResult<Token> {
         let mut ignored_start = None;
-        while let Some(Lexeme { kind, start, end }) = self.lexemes.next() {
+        for Lexeme { kind, start, end } in self.lexemes.by_ref() {
             let written = &self.text[start..end];
             let tok = match kind {
                 LexemeKind::Word => word_token(written, &self.text[end..]),

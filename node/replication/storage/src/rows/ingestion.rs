@@ -87,10 +87,11 @@ impl RowStore {
                         Some(ingestion) => ingestion,
                         None => ingestion.insert($start?),
                     };
-                    Ok(match value {
+                    let written = match value {
                         Some(value) => ingestion.write(key, value),
                         None => ingestion.write_tombstone(key),
-                    }?)
+                    };
+                    written.map_err(Into::into)
                 })?;
                 if let Some(ingestion) = ingestion.filter(|_| is_complete) {
                     ingestion.finish().map_err(|error| failed(error.into()))?;
