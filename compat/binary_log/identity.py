@@ -5,6 +5,7 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
+import pymysql
 from servers import Borealis, Login, MySql, mysql_home
 
 from .inbound import SCRIPTS, Target, all_rows, execute
@@ -52,6 +53,27 @@ def require_same_rows(servers: list[Login], what: str) -> None:
         require_equal(all_rows(server), expected, what)
 
 
+def check_repeated_alter(target: Target, servers: list[Login]) -> None:
+    """A user repeats an ALTER TABLE at which replication has stopped. That must not empty the source's table."""
+    source, *others = servers
+    alter = "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY"
+    target.empty_database()
+    for sql in ("CREATE TABLE t (n INT)", "INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (2)", alter):
+        execute(source, [sql])
+    target.require_error(1235, "numbering the rows of two connections")
+    try:
+        execute(target.login, [alter])
+    except pymysql.MySQLError as error:
+        require_equal("SET sql_log_bin = 0" in str(error), True, str(error))
+    else:
+        raise SystemExit("the repeated ALTER TABLE was logged")
+    wait_until(lambda: executed_gtids(others[0]) == executed_gtids(others[1]), "the cluster's replica")
+    for server in others:
+        execute(server, ["SET sql_log_bin = 0", alter])
+    target.call("skip_repl_error")
+    require_same_rows(servers, "a repeated ALTER TABLE")
+
+
 def run(cache: Path) -> int:
     """Returns the number of cases."""
     home = mysql_home(cache)
@@ -91,6 +113,8 @@ def run(cache: Path) -> int:
         creations = [event for event in events if event["Info"].endswith("START TRANSACTION")]
         require_equal([event["Server_id"] for event in creations], [SOURCE_ID] * 2, TABLE_WITH_ROWS)
 
+        check_repeated_alter(target, servers)
+
         # The next server gets the GTID of a skipped transaction, without its rows.
         target.create_table()
         execute(middle, ["SET sql_log_bin = 0", "INSERT INTO t (id) VALUES (2)"])
@@ -99,4 +123,4 @@ def run(cache: Path) -> int:
         target.call("skip_repl_error")
         require_same_gtids(servers, "a skip")
         require_equal(query(replica, "SELECT id FROM app.t"), [{"id": 1}], "the rows after a skip")
-    return len(scripts) + 3
+    return len(scripts) + 4

@@ -10,10 +10,11 @@ use node_binlog::{Change, Origin, QueryEvent, ReplicatedTransaction};
 use node_binlog_store::{Progress, is_logging};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::Ddl;
+use node_sql_catalog::replication::SourceRecord;
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_parser::ast::{AlterAction, PartitionChange};
-use node_sql_types::error::SqlResult;
+use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_string;
 use node_sql_types::schema::TableName;
 use node_sql_types::schema::partitions::PartitionMethod;
@@ -145,6 +146,7 @@ impl LoggedDdl {
                 if let Some(change @ DefinitionChange { old: Some(old), new }) = change
                     && self.may_differ_from_mysql(change, &session.variables, false)?
                 {
+                    check_not_repeating_source(txn)?;
                     let truncate = format!("TRUNCATE TABLE {}", qualified_name(&old.database, &old.name));
                     events.push(with_utf8_text(
                         QueryEvent { checks_foreign_keys: false, ..event.clone() },
@@ -197,7 +199,7 @@ impl LoggedDdl {
         }
         Err(unsupported_event(
             "this ALTER TABLE, because it might compute other rows than the source has",
-            "Run it here, compare the rows, and skip it",
+            "Run it here with sql_log_bin = 0, compare the rows, and skip it",
         ))
     }
 
@@ -228,6 +230,19 @@ impl LoggedDdl {
             }
             Some(_) => has_unrepeatable_expression(change, variables),
         }
+    }
+}
+
+/// Refuses to log a table's truncation while replication has stopped at a statement. The user may be repeating that
+/// statement. A source that follows this cluster would then empty its table, and stop before the rows.
+fn check_not_repeating_source(txn: &mut dyn StoreTxn) -> SqlResult<()> {
+    let error = SourceRecord::read(txn, ReadMode::Snapshot)?.and_then(|source| source.error);
+    match error.is_some_and(|error| error.is_in_applier) {
+        true => Err(SqlError::unsupported(
+            "logging this ALTER TABLE while replication has stopped at an error. \
+             To repeat a statement of the source, first run SET sql_log_bin = 0",
+        )),
+        false => Ok(()),
     }
 }
 

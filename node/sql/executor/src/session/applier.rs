@@ -439,7 +439,7 @@ impl<'a> Applier<'a> {
             }
             _ if query.error_code() != 0 => Err(unsupported_event(
                 "a statement that failed on the source",
-                "Repeat its effect here, and skip it",
+                "Repeat its effect here with sql_log_bin = 0, and skip it",
             )),
             _ if !has_begun => self.apply_statement(event, query, text, Some(end)),
             _ if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") => {

@@ -105,7 +105,7 @@ impl Session {
         if has_other_default && uses_default_utf8mb4_collation(&text, mode)? {
             return Err(unsupported_event(
                 "a statement that depends on default_collation_for_utf8mb4",
-                "Run it here with COLLATE clauses, and skip it",
+                "Run it here with COLLATE clauses and sql_log_bin = 0, and skip it",
             ));
         }
         // The event of CREATE DATABASE names the database that does not exist yet.
