@@ -216,6 +216,24 @@ fn change_does_not_return_to_the_cluster_that_has_made_it() {
 }
 
 #[test]
+fn forgetting_logged_gtids_starts_a_new_log() {
+    let source = PlaygroundFixture::up(&manifest(1), &[]);
+    let [middle, last] = [(); 2].map(|()| source.start_sibling(&manifest(1).yaml(), &[]));
+    follow_from_now(&middle, &source);
+    follow_from_now(&last, &middle);
+    run(&mut source.connect("cluster"), "CREATE TABLE t SELECT 1 AS session, 1 AS n");
+    require_equal_rows(&source, &middle);
+    require_equal_rows(&middle, &last);
+
+    let mut admin = middle.connect("cluster");
+    let (file, _) = position(&mut admin);
+    run(&mut admin, "STOP REPLICA; CALL mysql.rds_gtid_purged('')");
+    assert_ne!(position(&mut admin).0, file);
+    assert_eq!(result(&mut admin, "SELECT @@gtid_executed = @@gtid_purged"), "1");
+    wait_for_status(&mut last.connect("cluster"), "Last_IO_Errno", "13114");
+}
+
+#[test]
 fn blocked_replica_shows_its_lag_and_what_it_waits_for() {
     let source = PlaygroundFixture::up(&manifest(1), &[]);
     let target = source.start_sibling(&manifest(1).yaml(), &[]);
@@ -278,6 +296,9 @@ fn gtids_of_a_dump_are_stored_by_mysqls_rules_in_both_modes() {
         let own = result(&mut session, "SELECT @@server_uuid");
         assert_eq!(set(&mut session, format!("+{own}:999")), Some(3546));
         assert_eq!(set(&mut session, "+nonsense".to_owned()), Some(1772));
+        run(&mut session, "BEGIN");
+        assert_eq!(set(&mut session, format!("+{DUMPED}:6")), Some(1766));
+        run(&mut session, "ROLLBACK");
         assert_eq!(set(&mut session, format!("{DUMPED}:1-9")), None);
         let mut reader = cluster.connect(other);
         let wait = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{DUMPED}:1-9', 30); SELECT @@gtid_purged");

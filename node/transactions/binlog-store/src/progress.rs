@@ -55,7 +55,10 @@ impl Progress {
 }
 
 /// Records that the volume has other servers' transactions that the log lacks, so that a reader must have them already.
-/// Those outside `applied` are forgotten. Call this in the transaction that stores `applied` as the progress's GTIDs.
+/// Call this in the transaction that stores `applied` as the progress's GTIDs.
+///
+/// The other GTIDs are forgotten. If the log has any of those, its history ends, as with MySQL's RESET MASTER. A reader
+/// that starts from `gtid_executed` would otherwise get their transactions again.
 pub fn add_unlogged_gtids(
     txn: &mut dyn StoreTxn,
     wait: LockWait,
@@ -64,5 +67,9 @@ pub fn add_unlogged_gtids(
 ) -> SqlResult<()> {
     let Some(mut head) = Head::lock_latest(txn, wait)? else { return Ok(()) };
     head.unlogged_gtids = head.unlogged_gtids.union(added).intersection(applied);
+    if !head.current.next_file().previous_replicated_gtids.is_subset(applied) {
+        // `BinaryLog::complete_switch` starts the next history.
+        (head.is_open, head.generation) = (false, 0);
+    }
     head.write(txn)
 }

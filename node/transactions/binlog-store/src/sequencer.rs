@@ -77,11 +77,11 @@ impl BinaryLog {
                 head.current.transaction_bytes >= self.settings.file_bytes_max
                     && head.can_rotate(&self.settings)
             };
-            let mut entries = entries.into_iter();
-            for mut entry in entries.by_ref() {
-                head.remove_from_outbox(txn, &entry)?;
+            let mut entries = entries.iter();
+            for entry in entries.by_ref() {
+                head.remove_from_outbox(txn, entry)?;
                 head.has_source_identities |= entry.record.header.source.is_some();
-                entry.record.header = head.current.append(entry.record.header);
+                head.current.append(&entry.record.header);
                 entry.record.encode(&mut page);
                 if page.len() >= PAGE_BYTES_MAX || is_full(&head) {
                     break;

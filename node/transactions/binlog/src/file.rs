@@ -129,23 +129,14 @@ impl LogFile {
         self.first_gtid + if self.has_gtids { self.transactions - self.replicated_transactions } else { 0 }
     }
 
-    /// Counts a transaction, and returns its header for this file. A log has each GTID only once, so a transaction
-    /// from a source that has reused its numbers gets a GTID of this server.
-    pub fn append(&mut self, mut header: TransactionHeader) -> TransactionHeader {
-        if let Some(identity) = &mut header.source {
-            identity.gtid = identity.gtid.filter(|&(source, number)| {
-                self.has_gtids
-                    && !self.replicated_gtids.contains(source, number)
-                    && !self.previous_replicated_gtids.contains(source, number)
-            });
-        }
-        if let Some((source, number)) = header.source_gtid() {
+    /// Counts the file's next transaction.
+    pub fn append(&mut self, header: &TransactionHeader) {
+        if let Some((source, number)) = header.source_gtid().filter(|_| self.has_gtids) {
             self.replicated_gtids.insert(source, number);
             self.replicated_transactions += 1;
         }
         self.transactions += 1;
         self.transaction_bytes += header.size;
-        header
     }
 
     /// Returns the empty file that follows this one.

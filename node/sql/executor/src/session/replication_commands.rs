@@ -315,6 +315,10 @@ impl Session {
     /// Executes `SET GLOBAL gtid_purged`.
     pub(super) fn set_purged_gtids(&self, value: Option<&Value>) -> SqlResult<()> {
         match value.and_then(Value::display) {
+            _ if self.in_transaction() => Err(SqlError::new(
+                1766,
+                "The system variable gtid_purged cannot be set when there is an ongoing transaction.",
+            )),
             None => Err(SqlError::new(1230, "Variable 'gtid_purged' doesn't have a default value")),
             // Every dump of a server without transactions has this statement.
             Some(text) if text.trim() == "+" => Ok(()),
@@ -373,6 +377,10 @@ impl Session {
                     return self.run_replication_command(&rollback);
                 }
             }
+            // The log must know all its GTIDs before any is forgotten.
+            ReplicationCommand::SetAppliedGtids(_) => {
+                instance.binary_log(self.interrupt.kill.flag())?.flush()?
+            }
             // Blue logs the rows of its prepared transactions if they commit.
             ReplicationCommand::JoinDeployment(_)
                 if Deployment::load(&*self.store, &instance)?.is_some_and(|it| it.is_inherited) =>
@@ -386,7 +394,12 @@ impl Session {
         let wait = self.lock_wait();
         self.with_ddl_executor(|executor| {
             executor.transaction(|_, txn| change_state(txn, &instance, wait, command))
-        })
+        })?;
+        if matches!(command, ReplicationCommand::SetAppliedGtids(_)) {
+            // The next commit must find the log open, if the command has ended its history.
+            self.session_manager().configure_binary_log(self.interrupt.kill.flag())?;
+        }
+        Ok(())
     }
 
     fn observe_replication(&mut self) -> SqlResult<ClusterObservation> {
