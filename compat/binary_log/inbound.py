@@ -203,6 +203,18 @@ REFUSALS = {
         1235,
         1,
     ),
+    "numbering the rows of another engine": (
+        ["ALTER TABLE t ENGINE = MyISAM", "INSERT INTO t (id) VALUES (9), (8)"],
+        [
+            "SET sql_log_bin = 0",
+            "ALTER TABLE t ENGINE = MyISAM",
+            "INSERT INTO t (id) VALUES (9), (8)",
+            "SET sql_log_bin = 1",
+            "ALTER TABLE t ENGINE = InnoDB, ADD serial INT AUTO_INCREMENT UNIQUE",
+        ],
+        1235,
+        1,
+    ),
     "a KEY partition": (
         [PARTITION],
         [*unlogged(PARTITION), "ALTER TABLE t TRUNCATE PARTITION p0"],

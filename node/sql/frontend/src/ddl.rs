@@ -126,6 +126,7 @@ impl Binder<'_> {
             collation,
             comment: create.options.comment.unwrap_or_default(),
             engine: "InnoDB".to_owned(),
+            has_other_engine: !is_innodb,
             partitioning: create.partitioning.map(|partitioning| *partitioning),
             options: others.map(|(name, value)| (name.to_owned(), value)).collect(),
             ..TableDef::default()
@@ -394,8 +395,11 @@ impl Binder<'_> {
                     }
                     actions.extend(options.comment.map(AlterAction::Comment));
                     actions.extend(options.auto_increment.map(AlterAction::AutoIncrement));
-                    // ENGINE is never stored, but it makes InnoDB rebuild the table.
-                    let engine = options.engine.map(|_| ("ENGINE", String::new()));
+                    // ENGINE makes InnoDB rebuild the table. Like any default option, InnoDB itself has no value.
+                    let is_other = |name: &String| contains_ignore_case(name, ENGINES_WITHOUT_FOREIGN_KEYS);
+                    let engine = options
+                        .engine
+                        .map(|name| ("ENGINE", Some(name).filter(is_other).unwrap_or_default()));
                     let others = options.display_only.into_iter().chain(engine);
                     let others: Vec<_> = others.map(|(name, value)| (name.to_owned(), value)).collect();
                     if !others.is_empty() {

@@ -132,6 +132,9 @@ pub struct TableDef {
     pub comment: String,
     /// The displayed ENGINE name, such as `InnoDB`.
     pub engine: String,
+    /// Whether the table was declared with an engine such as MyISAM, whose rows are not in key order on MySQL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_engine: bool,
     /// Incremented on every change to the definition.
     pub version: u64,
     #[serde(default)]

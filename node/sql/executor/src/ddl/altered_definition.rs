@@ -319,7 +319,9 @@ fn apply_option_action(old: &TableDef, table: &mut TableDef, action: &AlterActio
         AlterAction::Options(options) => {
             for (name, value) in options {
                 table.options.retain(|(other, _)| other != name);
-                if !value.is_empty() {
+                if name == "ENGINE" {
+                    table.has_other_engine = !value.is_empty();
+                } else if !value.is_empty() {
                     table.options.push((name.clone(), value.clone()));
                 }
             }

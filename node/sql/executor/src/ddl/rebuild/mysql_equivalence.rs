@@ -135,8 +135,8 @@ impl<'t> RebuildComparison<'t> {
                 CopiedRows::Unrepeatable
             }
             _ if self.rows <= 1 => CopiedRows::Repeatable,
-            // InnoDB reads one partition after another.
-            _ if old.partitioning.is_some() => CopiedRows::Unrepeatable,
+            // InnoDB reads one partition after another, and other engines read the rows as they are stored.
+            _ if old.partitioning.is_some() || old.has_other_engine => CopiedRows::Unrepeatable,
             [] => CopiedRows::NumberedInInsertOrder,
             [key]
                 if self.has_same_key_order
