@@ -268,6 +268,8 @@ fn blocked_replica_shows_its_lag_and_what_it_waits_for() {
         run(&mut holder, "ROLLBACK");
         assert_eq!(result(&mut admin, &waits(30.0)), "0,0");
     }
+    let waits = "SELECT SOURCE_POS_WAIT('mysql-bin-changelog.2', 4, 0.1), SOURCE_POS_WAIT('mysql-bin-changelog.x', 4)";
+    assert_eq!(result(&mut admin, waits), "-1,NULL");
     let states = "SELECT receiver.service_state, applier.service_state FROM performance_schema.replication_connection_status \
                   AS receiver, performance_schema.replication_applier_status_by_worker AS applier";
     assert_eq!(result(&mut admin, states), "ON,ON");

@@ -72,16 +72,15 @@ fn replica_state(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<Option
 /// Returns 0 once this instance has the source's log up to a position, or -1 after the timeout. The result is NULL if
 /// replication is stopped, or if the name or the channel is not the source's.
 fn wait_for_position(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let (file, began) = (args.text(0)?.into_owned(), Instant::now());
-    let awaited = LogCoordinates { file, position: args.int(1)?.max(0).unsigned_abs() };
+    let (file, position, began) = (args.text(0)?, args.int(1)?.max(0).unsigned_abs(), Instant::now());
     let seconds = args.get(2).double().unwrap_or(0.0);
     if seconds < 0.0 {
         return Err(SqlError::wrong_arguments("SOURCE_POS_WAIT.").into());
     }
     let has_channel = args.len() > 3 && !args.text(3)?.is_empty();
-    let Some((stem, _)) = awaited.file.rsplit_once('.').filter(|_| !has_channel) else {
-        return Ok(Value::Null);
-    };
+    let name = file.rsplit_once('.').and_then(|(stem, number)| Some((stem, number.parse::<u64>().ok()?)));
+    let Some((stem, number)) = name.filter(|_| !has_channel) else { return Ok(Value::Null) };
+    let awaited = LogCoordinates { file: format!("{stem}.{number:06}"), position };
     loop {
         let replica = replica_state(args, ctx)?.filter(|it| it.source.is_started(&ctx.instance));
         let Some(applied) = replica.map(|it| it.progress.applied) else { return Ok(Value::Null) };

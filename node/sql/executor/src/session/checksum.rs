@@ -70,6 +70,7 @@ fn is_variable_length(ty: &ColumnType) -> bool {
             | ColumnType::Text { .. }
             | ColumnType::Blob(_)
             | ColumnType::Json
+            | ColumnType::Geometry { .. }
     )
 }
 
@@ -101,6 +102,7 @@ fn encode_column(column: &ColumnDef, value: &Value) -> Vec<u8> {
         _ => None,
     };
     match (value, default) {
+        (Value::Null, _) if column.ty == ColumnType::Json => b"null".to_vec(),
         (Value::Null, None) => encode_zero_value(&column.ty),
         (Value::Null, Some(default)) => encode_value(&column.ty, &default.into()),
         _ => encode_value(&column.ty, value),
