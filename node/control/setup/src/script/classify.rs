@@ -32,7 +32,7 @@ pub(crate) enum StatementKind {
 pub(crate) enum DdlRecovery {
     /// The statement is idempotent.
     Repeat,
-    /// The statement has taken effect if the result of this `SHOW CREATE` statement has changed.
+    /// The statement has taken effect if the result of this statement, usually `SHOW CREATE`, has changed.
     Compare(String),
     /// A person has to decide.
     Unknown,
@@ -102,6 +102,9 @@ pub(super) fn classify(tokens: &[Token<'_>], has_table_locks: bool) -> Result<St
         StatementKind::Prepare
     } else if starts(&["SET", "PASSWORD"]) || starts(&["SET", "DEFAULT", "ROLE"]) {
         StatementKind::Ddl(DdlRecovery::Repeat)
+    } else if starts(&["SET", "@@GLOBAL.GTID_PURGED"]) || starts(&["SET", "GLOBAL", "GTID_PURGED"]) {
+        // The cluster stores this variable, and refuses to add the same GTIDs again.
+        StatementKind::Ddl(DdlRecovery::Compare("SELECT @@gtid_purged".to_owned()))
     } else if first.is("SET") {
         classify_set(tokens)?
     } else if first.is("BEGIN") || starts(&["START", "TRANSACTION"]) {

@@ -84,6 +84,10 @@ fn statements_are_classified_by_their_effect_on_the_transaction() {
         ("LOCK TABLES t WRITE; UNLOCK TABLES", Commit),
         ("LOCK TABLES t WRITE; BEGIN; UNLOCK TABLES", Ignored),
         ("EXECUTE s", Call),
+        (
+            "SET @@GLOBAL.GTID_PURGED=/*!80000 '+'*/ ''",
+            Ddl(DdlRecovery::Compare("SELECT @@gtid_purged".into())),
+        ),
     ] {
         assert_eq!(kind(statement), expected, "{statement}");
     }
