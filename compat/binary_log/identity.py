@@ -1,5 +1,6 @@
 """Puts a cluster between two real MySQL servers, one of which also follows it, as a migration with a fallback does."""
 
+import re
 import subprocess
 import tempfile
 from contextlib import ExitStack
@@ -64,7 +65,7 @@ def check_repeated_alter(target: Target, servers: list[Login]) -> None:
     try:
         execute(target.login, [alter])
     except pymysql.MySQLError as error:
-        require_equal("SET sql_log_bin = 0" in str(error), True, str(error))
+        require_equal(error.args[0], 1235, "the error of the repeated ALTER TABLE")
     else:
         raise SystemExit("the repeated ALTER TABLE was logged")
     wait_until(lambda: executed_gtids(others[0]) == executed_gtids(others[1]), "the cluster's replica")
@@ -89,7 +90,7 @@ def run(cache: Path) -> int:
         setup = executed_gtids(middle)
 
         require_equal(copy_with_default_dump(home, source, middle), "", "loading MySQL's dump")
-        require_equal("ERROR 3546" in copy_with_default_dump(home, source, middle), True, "refusing a second load")
+        require_equal(re.findall(r"ERROR (\d+)", copy_with_default_dump(home, source, middle)), ["3546"], "a second load")
         target = Target(cluster, source)
         target.call(f"set_external_source_with_auto_position('127.0.0.1', {source.port}, '{source.user}', '', 1)")
         target.call("start_replication")

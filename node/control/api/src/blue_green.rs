@@ -304,7 +304,7 @@ impl DeploymentObservation {
         self.side(Side::Green)?.0.replication.as_ref()
     }
 
-    /// Returns why blue's writes must not stop yet, unless green will have the rest of the log in a moment.
+    /// Returns why blue's writes must not stop yet, unless green will have the rest of the log very soon.
     fn green_delay(&self) -> Option<String> {
         let Some(green) = self.green_replication() else {
             return Some("green's writer cannot be reached".to_owned());

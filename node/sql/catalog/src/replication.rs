@@ -73,7 +73,7 @@ pub struct ApplierActivity {
     pub source_uuid: String,
     pub source_server_id: u64,
     pub received: Arc<Mutex<ReceivedEvents>>,
-    /// The lag at a moment. It grows from then on, until the applier reports further progress.
+    /// The lag, and when it was measured. It grows from then on, until the applier reports further progress.
     pub lag: Option<(Duration, Instant)>,
     /// The latest change in the applier's open transaction.
     pub task: Option<Arc<ApplierTask>>,
@@ -112,7 +112,7 @@ impl ApplierActivity {
     }
 }
 
-/// Everything that is known about a cluster's replication at one moment.
+/// Everything that is known about a cluster's replication.
 pub struct ReplicaState {
     pub source: SourceRecord,
     pub progress: Progress,

@@ -100,7 +100,7 @@ pub(crate) struct SourceStream {
     pub(crate) server_id: u64,
     pub(crate) messages: Receiver<SourceMessage>,
     pub(crate) received: Arc<Mutex<ReceivedEvents>>,
-    /// The source's Unix time at a moment, because its clock may differ from this one.
+    /// The source's Unix time, and when it was read, because its clock may differ from this one.
     clock: (Duration, Instant),
 }
 
