@@ -92,6 +92,17 @@ def check_host_endpoints(shop: Client) -> str:
     return "the cluster, reader and instance endpoints are reachable from the host"
 
 
+def check_isolated_writer(client: Client) -> str:
+    """The pod of an isolated writer stays ready, although the writer cannot commit."""
+    ready = "get auroracluster/orders -o jsonpath={.status.ready}"
+    # Only the page's terminals have the plugin on their PATH.
+    client.session.run(Step(0, "", "kubectl aurora break isolate orders-2 --for 60s\n"))
+    require(lambda: client.kubectl(ready) == "2/3", "the isolated writer does not count as ready")
+    client.session.run(Step(0, "", "kubectl aurora break heal orders orders-2\n"))
+    require(lambda: client.kubectl(ready) == "3/3", "the healed writer is ready")
+    return "an isolated writer does not count as ready"
+
+
 def check_example_job(client: Client) -> str:
     """`orders` has not opted in to tests. That refusal shows that the unedited Job starts, connects and logs in."""
     client.kubectl(f"apply --filename {shlex.quote(str(ROOT / 'examples/order-service/test-job.yaml'))}")
@@ -207,7 +218,8 @@ def main(target: str, page: Path) -> int:
                 run_blocks(session, README, readme_steps())
             run_blocks(session, page, steps)
             if page.samefile(QUICKSTART):
-                for check in (check_failovers, check_host_endpoints, check_example_job, check_storage_recovery):
+                checks = (check_failovers, check_host_endpoints, check_isolated_writer, check_example_job)
+                for check in (*checks, check_storage_recovery):
                     print(f"ok    {check(Client(session, 'shop'))}", flush=True)
             run_blocks(session, page, [clean_up])
         except PageError as error:
