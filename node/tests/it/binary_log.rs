@@ -376,7 +376,7 @@ fn schema_changes_are_logged_as_a_replica_must_run_them() {
     let (_cluster, mut session, start) = start(&small());
     run_all(
         &mut session,
-        "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE) ENGINE=MyISAM; CREATE TABLE heap (a INT);
+        "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE); CREATE TABLE heap (a INT) ENGINE=MyISAM;
         INSERT INTO keyed VALUES ('z'), ('a'); INSERT INTO heap VALUES (1), (2);
         ALTER TABLE keyed ADD id SERIAL; ALTER TABLE heap ADD id SERIAL",
     );
@@ -385,8 +385,8 @@ fn schema_changes_are_logged_as_a_replica_must_run_them() {
     let statements = shown(&mut session, &start, "Query");
     let ddl: Vec<_> = statements.iter().filter_map(|sql| sql.strip_prefix("use `app`; ")).collect();
     let expected = [
-        "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE) ENGINE=InnoDB",
-        "CREATE TABLE heap (a INT)",
+        "CREATE TABLE keyed (name CHAR(1) NOT NULL UNIQUE)",
+        "CREATE TABLE heap (a INT) ENGINE=InnoDB",
         "ALTER TABLE keyed ADD id SERIAL",
         "TRUNCATE TABLE `app`.`heap`",
         "ALTER TABLE heap ADD id SERIAL",
