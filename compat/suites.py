@@ -76,7 +76,7 @@ class Tools:
         """The source distribution, which has the tests."""
         place = self.directory / f"{package}-{version}"
         if not place.exists():
-            options = ("--quiet", "--no-deps", "--no-binary", ":all:", "--dest")
+            options = ("--quiet", "--no-deps", "--no-binary", package, "--dest")
             run(self.python, "-m", "pip", "download", *options, self.directory, f"{package}=={version}")
             shutil.unpack_archive(self.directory / f"{package}-{version}.tar.gz", self.directory)
         return place

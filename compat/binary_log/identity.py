@@ -90,7 +90,9 @@ def run(cache: Path) -> int:
         setup = executed_gtids(middle)
 
         require_equal(copy_with_default_dump(home, source, middle), "", "loading MySQL's dump")
-        require_equal(re.findall(r"ERROR (\d+)", copy_with_default_dump(home, source, middle)), ["3546"], "a second load")
+        require_equal(
+            re.findall(r"ERROR (\d+)", copy_with_default_dump(home, source, middle)), ["3546"], "a second load"
+        )
         target = Target(cluster, source)
         target.call(f"set_external_source_with_auto_position('127.0.0.1', {source.port}, '{source.user}', '', 1)")
         target.call("start_replication")
