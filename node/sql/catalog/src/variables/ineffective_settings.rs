@@ -224,8 +224,8 @@ impl GlobalVariables {
     }
 }
 
-/// Refuses the storage engines whose tables discard their rows or pass them to other tables. An InnoDB table can
-/// stand in for the other engines.
+/// Refuses the storage engines whose tables discard their rows or pass them to other tables. Any other engine is
+/// accepted, because an InnoDB table stores the same rows.
 ///
 /// # Errors
 ///
