@@ -2,7 +2,7 @@
 
 usage: python3 compat/collation_weights.py PORT USER [PASSWORD]
 
-node/sql/types/src/collation/weight_table.rs describes the files. Stored keys depend on them, so any change needs a new
+node/common/sql-types/src/collation/weight_table.rs describes the files. Stored keys depend on them, so any change needs a new
 COLLATION_VERSION.
 """
 
@@ -15,7 +15,7 @@ from itertools import product
 from pymysql.connections import Connection
 from servers import ROOT
 
-OUTPUT = ROOT / "node/sql/types/weights"
+OUTPUT = ROOT / "node/common/sql-types/weights"
 ROOT_COLLATIONS = ("0900_as_cs", "unicode_520_ci", "unicode_ci", "general_ci")
 # These reorder tens of thousands of characters, and get the root collation's weights instead.
 SKIPPED = ("ja_", "zh_")

@@ -16,6 +16,7 @@ SUPPORT = "node/support"
 # A crate may depend on its own layer and on lower ones. All other directories form the top layer.
 LAYERS = {
     SUPPORT: 0,
+    "node/common": 1,
     "node/replication": 2,
     "node/backup": 2,
     "node/transactions": 3,
@@ -23,9 +24,6 @@ LAYERS = {
     "node/server": 5,
 }
 TOP_LAYER = 6
-# These define what several layers exchange, so they rank below those layers whatever their directory is.
-SHARED = {"node-api", "node-sql-geometry", "node-sql-types"}
-SHARED_LAYER = 1
 
 # What the layers allow, but a crate must not reach even through other crates.
 FORBIDDEN = {
@@ -45,8 +43,6 @@ class Crate:
 
     @property
     def layer(self) -> int:
-        if self.name in SHARED:
-            return SHARED_LAYER
         return LAYERS.get(self.directory.rpartition("/")[0], TOP_LAYER)
 
 
