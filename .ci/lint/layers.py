@@ -31,7 +31,7 @@ FORBIDDEN = {
     "node-playground": {"node-sql-catalog", "node-sql-parser"},
     "node-sim": {"node-sql-catalog", "node-sql-parser"},
 }
-PARSER_DEPENDENCIES = {"node-sql-lexer", "node-sql-types"}
+PARSER_DEPENDENCIES = {"node-error-codes", "node-sql-lexer", "node-sql-types"}
 
 
 @dataclass(frozen=True)

@@ -10,6 +10,7 @@ use crds::node_tls::peer_name;
 use crds::tls::NodeTlsMode;
 use node_api::NodeStatus;
 use node_core::quorum::ClusterMode;
+use node_error_codes::ER_UNKNOWN_SYSTEM_VARIABLE;
 use node_playground::ParameterError;
 use node_storage::certificates::{CertificateNames, Certificates};
 use node_storage::error_chain;
@@ -82,7 +83,7 @@ pub(crate) fn peer_tls_mode(certificates: Option<&Arc<Certificates>>) -> Option<
 /// Checks that a parameter exists and accepts the value.
 pub(crate) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterError> {
     node_instance::server::check_parameter(name, value).map_err(|error| match error.code {
-        1193 => ParameterError::Unknown,
+        ER_UNKNOWN_SYSTEM_VARIABLE => ParameterError::Unknown,
         _ => ParameterError::InvalidValue(error.to_string()),
     })
 }

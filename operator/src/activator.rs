@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
+use node_error_codes::{ER_CON_COUNT_ERROR, ER_SERVER_SHUTDOWN};
 use parking_lot::Mutex;
 use rustix::net::sockopt;
 use tokio::io::AsyncWriteExt;
@@ -148,7 +149,7 @@ async fn accept(listener: TcpListener, endpoint: HeldEndpoint, permits: Arc<Sema
             }
         };
         let Ok(permit) = permits.clone().try_acquire_owned() else {
-            let _ = reject(client, 1040, "Too many connections").await;
+            let _ = reject(client, ER_CON_COUNT_ERROR, "Too many connections").await;
             continue;
         };
         notify();
@@ -164,7 +165,12 @@ async fn accept(listener: TcpListener, endpoint: HeldEndpoint, permits: Arc<Sema
 impl HeldEndpoint {
     async fn relay(mut self, mut client: TcpStream, turn: usize) -> io::Result<()> {
         let Ok(Some(mut instance)) = timeout(HOLD_TIMEOUT, self.connect(turn)).await else {
-            return reject(client, 1053, "The cluster has not resumed from its pause; try again").await;
+            return reject(
+                client,
+                ER_SERVER_SHUTDOWN,
+                "The cluster has not resumed from its pause; try again",
+            )
+            .await;
         };
         for socket in [&client, &instance] {
             socket.set_nodelay(true)?;

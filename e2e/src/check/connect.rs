@@ -6,6 +6,10 @@ use std::time::Duration;
 use consistency_checker::ClientOutcome;
 use mysql::prelude::{FromRow, Queryable};
 use mysql::{Conn, OptsBuilder};
+use node_error_codes::{
+    ER_DUP_ENTRY, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_OPTION_PREVENTS_STATEMENT,
+    ER_QUERY_TIMEOUT,
+};
 
 use super::cluster::{ClusterEndpoints, Endpoint};
 use super::context::RunContext;
@@ -22,9 +26,8 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
 /// MySQL error codes that guarantee that the transaction was not applied: conflict or deadlock, lock wait
 /// timeout, read-only instance, duplicate key, and no storage quorum before the commit was attempted.
-const NOT_APPLIED_ERRORS: [u16; 5] = [1213, 1205, 1290, 1062, 1030];
-/// The error code that the server returns when it does not know whether a COMMIT took effect.
-const OUTCOME_UNKNOWN_ERROR: u16 = 3024;
+const NOT_APPLIED_ERRORS: [u16; 5] =
+    [ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_OPTION_PREVENTS_STATEMENT, ER_DUP_ENTRY, ER_GET_ERRNO];
 
 /// Why a statement failed.
 #[derive(Debug)]
@@ -67,7 +70,7 @@ impl ClientConnection<'_> {
     fn classify_result<T>(&mut self, result: mysql::Result<T>) -> Result<T, StatementError> {
         result.map_err(|error| match error {
             mysql::Error::MySqlError(error) => {
-                if !NOT_APPLIED_ERRORS.contains(&error.code) && error.code != OUTCOME_UNKNOWN_ERROR {
+                if !NOT_APPLIED_ERRORS.contains(&error.code) && error.code != ER_QUERY_TIMEOUT {
                     self.context.record_unexpected_error(error.code, &error.message);
                 }
                 StatementError::Refused(error.code)

@@ -17,6 +17,11 @@ use std::thread::Scope;
 use consistency_checker::{ClientOutcome, Micros};
 use mysql::Conn;
 use mysql::prelude::Queryable;
+use node_error_codes::{
+    ER_BAD_FIELD_ERROR, ER_ERROR_DURING_COMMIT, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_NO_SUCH_TABLE,
+    ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT, ER_READ_ONLY_MODE,
+    ER_SERVER_SHUTDOWN, ER_TABLE_DEF_CHANGED,
+};
 
 use super::cluster::ClusterEndpoints;
 use super::connect::{self, ClientConnection, Connector, TABLE_SCAN_TIMEOUT};
@@ -32,12 +37,20 @@ pub(crate) const DATABASE: &str = schema::DATABASE;
 /// The number of clients that report their transactions to the [`RunContext`].
 pub(crate) const CLIENTS: u32 = writes::WRITERS;
 
-const ER_NO_SUCH_TABLE: u16 = 1146;
 /// Errors after which a statement has had no effect: a conflict, a read-only instance (two codes), no quorum,
 /// KILL QUERY, a concurrent schema change, and a rename that has left no table or another one under the name.
-const REFUSALS: [u16; 8] = [1213, 1290, 1836, 1030, 1317, 1412, ER_NO_SUCH_TABLE, 1054];
+const REFUSALS: [u16; 8] = [
+    ER_LOCK_DEADLOCK,
+    ER_OPTION_PREVENTS_STATEMENT,
+    ER_READ_ONLY_MODE,
+    ER_GET_ERRNO,
+    ER_QUERY_INTERRUPTED,
+    ER_TABLE_DEF_CHANGED,
+    ER_NO_SUCH_TABLE,
+    ER_BAD_FIELD_ERROR,
+];
 /// Errors that leave the outcome open: an unconfirmed commit, a shutdown, and the loss of cluster-wide locks.
-const UNKNOWN_OUTCOMES: [u16; 3] = [3024, 1053, 1180];
+const UNKNOWN_OUTCOMES: [u16; 3] = [ER_QUERY_TIMEOUT, ER_SERVER_SHUTDOWN, ER_ERROR_DURING_COMMIT];
 const RECENT_CHANGES_MAX: usize = 40;
 const PRINTED_STATEMENT_CHARS_MAX: usize = 200;
 /// A run needs this many schema changes, and one more for every ten seconds.

@@ -22,6 +22,9 @@ use std::time::Duration;
 
 use crds::setup::{ImportSource, ImportTlsMode};
 use mysql::Conn;
+use node_error_codes::{
+    ER_BAD_DB_ERROR, ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID,
+};
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use node_setup::definers;
 use node_setup::sql::{self, SqlError, execute, quote_name, quote_text};
@@ -309,15 +312,17 @@ fn create_views(
 /// Returns whether a view failed because it needs an object that is not imported, or that the source lacks too.
 fn has_missing_dependency(snapshot: &mut Conn, view: &StoredObject, error: &SqlError) -> bool {
     match error {
-        SqlError::Server { code: 1049 | 1146, .. } => true,
+        SqlError::Server { code: ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE, .. } => true,
         // An unsupported built-in function is reported as a missing function of the view's own database.
-        SqlError::Server { code: 1305, message } if !message.contains(&format!(" {}.", view.database)) => {
+        SqlError::Server { code: ER_SP_DOES_NOT_EXIST, message }
+            if !message.contains(&format!(" {}.", view.database)) =>
+        {
             true
         }
-        SqlError::Server { code: 1054 | 1305, .. } => {
+        SqlError::Server { code: ER_BAD_FIELD_ERROR | ER_SP_DOES_NOT_EXIST, .. } => {
             let probe =
                 format!("SELECT 1 FROM {}.{} LIMIT 0", quote_name(&view.database), quote_name(&view.name));
-            matches!(execute(snapshot, &probe), Err(SqlError::Server { code: 1356, .. }))
+            matches!(execute(snapshot, &probe), Err(SqlError::Server { code: ER_VIEW_INVALID, .. }))
         }
         _ => false,
     }

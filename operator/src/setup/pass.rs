@@ -13,6 +13,7 @@ use crds::setup::InitScript;
 use mysql::Conn;
 use node_api::MYSQL_PORT;
 use node_api::replication::ReplicationCommand;
+use node_error_codes::ER_PARSE_ERROR;
 use node_setup::init_sql::{self, ScriptError, script_source};
 use node_setup::sql::SqlError;
 use node_setup::users::{self, UserError};
@@ -219,7 +220,7 @@ impl Pass<'_> {
             Ok(()) => Ok((SetupComplete, String::new())),
             Err(error) if error.is_transient() => Err(error.into()),
             // A syntax error would quote the command, which holds the password.
-            Err(SqlError::Server { code: 1064, .. }) => Ok((
+            Err(SqlError::Server { code: ER_PARSE_ERROR, .. }) => Ok((
                 SetupFailed,
                 "the cluster's image does not support spec.replication: upgrade it".to_owned(),
             )),

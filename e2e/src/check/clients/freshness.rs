@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{Scope, scope};
 use std::time::Duration;
 
+use node_error_codes::ER_NO_REFERENCED_ROW_2;
+
 use crate::check::cluster::ClusterEndpoints;
 use crate::check::connect::{ClientConnection, Connector, StatementError};
 use crate::check::context::RunContext;
@@ -15,7 +17,6 @@ const CHANGE_INTERVAL: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Short, so that the changes continue on another instance during a fault.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
-const ER_NO_REFERENCED_ROW: u16 = 1452;
 
 pub(crate) fn setup_statements(password: &str) -> Vec<String> {
     let statements = [
@@ -114,7 +115,7 @@ fn watch<'scope>(
 fn check_insert(link: &mut ClientConnection<'_>, context: &RunContext, version: u64) -> Option<String> {
     let id = context.next_row_id();
     let inserted = link.run(&format!("INSERT INTO check_fresh.child (id, parent) VALUES ({id}, {version})"));
-    if matches!(inserted, Err(StatementError::Refused(ER_NO_REFERENCED_ROW))) {
+    if matches!(inserted, Err(StatementError::Refused(ER_NO_REFERENCED_ROW_2))) {
         return Some(format!("a foreign key missed row {version}"));
     }
     let newest: Option<u64> =

@@ -1,5 +1,13 @@
 //! Generates schema changes, together with their effects on the model. This module does no I/O.
 
+use node_error_codes::{
+    ER_CANT_DROP_FIELD_OR_KEY, ER_DROP_PARTITION_NON_EXISTENT, ER_DUP_ENTRY, ER_DUP_FIELDNAME,
+    ER_DUP_KEYNAME, ER_FK_CANNOT_OPEN_PARENT, ER_FK_DUP_NAME, ER_FK_NO_COLUMN_PARENT,
+    ER_KEY_COLUMN_DOES_NOT_EXITS, ER_MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR, ER_NO_REFERENCED_ROW_2,
+    ER_ONLY_ON_RANGE_LIST_PARTITION, ER_PARTITION_WRONG_VALUES_ERROR, ER_REORG_HASH_ONLY_ON_SAME_NO,
+    ER_SAME_NAME_PARTITION, ER_TRUNCATE_ILLEGAL_FK, ER_UNKNOWN_PARTITION,
+};
+
 use super::super::random::Random;
 use super::model::{Effect, Register};
 use super::schema::{COLUMN_FEATURES, Definition, Family, Feature, PARTITIONS, REFERENCES, Table};
@@ -60,17 +68,32 @@ impl ChangeKind {
         match self {
             ChangeKind::Rebuild | ChangeKind::Rename | ChangeKind::Swap => &[],
             // A duplicate name, a missing column, a missing object, and duplicate values.
-            ChangeKind::Index => &[1061, 1072, 1091],
-            ChangeKind::UniqueIndex => &[1061, 1072, 1091, 1062],
-            ChangeKind::Column => &[1060, 1091],
-            // Also an orphan row, a renamed parent, and another table under the parent's name.
-            ChangeKind::ForeignKey => &[1826, 1072, 1091, 1452, 1824, 3734],
-            // A foreign key refers to the table.
-            ChangeKind::Truncate => &[1701],
-            // The partition is missing or exists already, or the table has hash partitioning.
-            ChangeKind::Repartition | ChangeKind::DropPartition | ChangeKind::TruncatePartition => {
-                &[1480, 1495, 1507, 1510, 1512, 1517, 1735]
+            ChangeKind::Index => &[ER_DUP_KEYNAME, ER_KEY_COLUMN_DOES_NOT_EXITS, ER_CANT_DROP_FIELD_OR_KEY],
+            ChangeKind::UniqueIndex => {
+                &[ER_DUP_KEYNAME, ER_KEY_COLUMN_DOES_NOT_EXITS, ER_CANT_DROP_FIELD_OR_KEY, ER_DUP_ENTRY]
             }
+            ChangeKind::Column => &[ER_DUP_FIELDNAME, ER_CANT_DROP_FIELD_OR_KEY],
+            // Also an orphan row, a renamed parent, and another table under the parent's name.
+            ChangeKind::ForeignKey => &[
+                ER_FK_DUP_NAME,
+                ER_KEY_COLUMN_DOES_NOT_EXITS,
+                ER_CANT_DROP_FIELD_OR_KEY,
+                ER_NO_REFERENCED_ROW_2,
+                ER_FK_CANNOT_OPEN_PARENT,
+                ER_FK_NO_COLUMN_PARENT,
+            ],
+            // A foreign key refers to the table.
+            ChangeKind::Truncate => &[ER_TRUNCATE_ILLEGAL_FK],
+            // The partition is missing or exists already, or the table has hash partitioning.
+            ChangeKind::Repartition | ChangeKind::DropPartition | ChangeKind::TruncatePartition => &[
+                ER_PARTITION_WRONG_VALUES_ERROR,
+                ER_MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR,
+                ER_DROP_PARTITION_NON_EXISTENT,
+                ER_REORG_HASH_ONLY_ON_SAME_NO,
+                ER_ONLY_ON_RANGE_LIST_PARTITION,
+                ER_SAME_NAME_PARTITION,
+                ER_UNKNOWN_PARTITION,
+            ],
         }
     }
 

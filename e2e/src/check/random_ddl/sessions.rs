@@ -6,6 +6,7 @@ use std::time::Duration;
 use consistency_checker::ClientOutcome;
 use mysql::Conn;
 use mysql::prelude::Queryable;
+use node_error_codes::ER_NO_SUCH_THREAD;
 
 use super::super::connect::{self, ClientConnection, Connector};
 use super::super::progress::Workload;
@@ -20,7 +21,6 @@ pub(super) const SESSIONS: u32 = 5;
 const PHASE_MICROS: u64 = 6_000_000;
 const PAUSE_MAX_MS: u64 = 20;
 const KILL_INTERVAL_MS: (u64, u64) = (300, 3_000);
-const ER_NO_SUCH_THREAD: u16 = 1094;
 
 /// What all sessions do for a few seconds. Uniformly random statements would rarely meet on the same tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, Row, Value};
+use node_error_codes::ER_NO_SUCH_TABLE;
 
 use super::super::CheckError;
 use super::super::args::RunArgs;
@@ -13,10 +14,10 @@ use super::super::connect::{self, Connector, TABLE_SCAN_TIMEOUT};
 use super::super::faults::{FaultAction, FaultKind, FaultTargets, InjectedFault};
 use super::super::mysql_replica::MySqlReplica;
 use super::super::tables::retry_until_timeout;
+use super::RandomDdl;
 use super::changes::PRESENT;
 use super::model::Register;
 use super::schema::{DATABASE, Definition, Feature, TABLES, Table};
-use super::{ER_NO_SUCH_TABLE, RandomDdl};
 
 const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// Makes a replica's reads as fresh as a writer's.

@@ -5,6 +5,9 @@ use std::time::Duration;
 use consistency_checker::ClientOutcome;
 use mysql::prelude::Queryable;
 use mysql::{Conn, Value};
+use node_error_codes::{
+    ER_DUP_ENTRY, ER_LOCK_WAIT_TIMEOUT, ER_NO_PARTITION_FOR_GIVEN_VALUE, ER_NO_REFERENCED_ROW_2,
+};
 
 use super::super::connect::ClientConnection;
 use super::super::progress::Workload;
@@ -17,7 +20,8 @@ pub(super) const WRITERS: u32 = 3;
 const WRITE_INTERVAL: Duration = Duration::from_millis(30);
 const LOAD_INTERVAL: Duration = Duration::from_millis(300);
 /// A row lock timeout, a duplicate key, a missing parent row and a missing partition.
-const EXPECTED_ERRORS: [u16; 4] = [1205, 1062, 1452, 1526];
+const EXPECTED_ERRORS: [u16; 4] =
+    [ER_LOCK_WAIT_TIMEOUT, ER_DUP_ENTRY, ER_NO_REFERENCED_ROW_2, ER_NO_PARTITION_FOR_GIVEN_VALUE];
 const MISSING_PARENT: u64 = 1_000_000;
 
 pub(super) struct RowWrite {

@@ -15,6 +15,9 @@ mod wkb;
 mod wkt;
 
 use geo::{Coord, CoordsIter, LineString, MapCoords, Polygon};
+use node_error_codes::{
+    ER_GIS_INVALID_DATA, ER_INVALID_OPTION_KEY, ER_INVALID_OPTION_KEY_VALUE_PAIR, ER_INVALID_OPTION_VALUE,
+};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::GeometryKind;
@@ -70,11 +73,11 @@ impl AxisOrder {
             let Some((key, value)) = option.split_once('=') else {
                 let message =
                     format!("The string '{options}' is not a valid key = value pair in function {function}.");
-                return Err(SqlError::new(3560, message));
+                return Err(SqlError::new(ER_INVALID_OPTION_KEY_VALUE_PAIR, message));
             };
             if !key.trim().eq_ignore_ascii_case("axis-order") {
                 let message = format!("Invalid option key '{}' in function {function}.", key.trim());
-                return Err(SqlError::new(3558, message));
+                return Err(SqlError::new(ER_INVALID_OPTION_KEY, message));
             }
             axes = match value.trim().to_ascii_lowercase().as_str() {
                 "srid-defined" => Self::SridDefined,
@@ -83,7 +86,7 @@ impl AxisOrder {
                 other => {
                     let message =
                         format!("Invalid value '{other}' for option 'axis-order' in function '{function}'.");
-                    return Err(SqlError::new(3559, message));
+                    return Err(SqlError::new(ER_INVALID_OPTION_VALUE, message));
                 }
             };
         }
@@ -181,7 +184,7 @@ impl Geometry {
 }
 
 pub fn invalid_gis_data_error(function: &str) -> SqlError {
-    SqlError::new(3037, format!("Invalid GIS data provided to function {function}."))
+    SqlError::new(ER_GIS_INVALID_DATA, format!("Invalid GIS data provided to function {function}."))
 }
 
 /// Builds a linestring. Returns `None` if there are fewer than two points.

@@ -7,6 +7,7 @@ use geo::{
     GeodesicArea, HasDimensions, HaversineClosestPoint, Intersects, Length, LineString, Point, Polygon, Rect,
     Simplify,
 };
+use node_error_codes::{ER_NOT_IMPLEMENTED_FOR_CARTESIAN_SRS, ER_NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::srs::{Andoyer, check_geographic_range};
@@ -16,7 +17,11 @@ use crate::{Geometry, Shape, geometry_kind, parts};
 /// and 3704 in a Cartesian one.
 fn not_implemented_error(function: &str, shapes: &[&Shape], geographic: bool) -> SqlError {
     let kinds: Vec<&str> = shapes.iter().map(|shape| geometry_kind(shape).display_name()).collect();
-    let (code, which) = if geographic { (3618, "geographic") } else { (3704, "Cartesian") };
+    let (code, which) = if geographic {
+        (ER_NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS, "geographic")
+    } else {
+        (ER_NOT_IMPLEMENTED_FOR_CARTESIAN_SRS, "Cartesian")
+    };
     let call = format!("{function}({})", kinds.join(", "));
     SqlError::new(code, format!("{call} has not been implemented for {which} spatial reference systems."))
 }

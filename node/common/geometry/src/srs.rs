@@ -1,6 +1,7 @@
 //! Coordinate ranges, distances and units in spatial reference systems.
 
 use geo::{Coord, Distance, Point};
+use node_error_codes::{ER_LATITUDE_OUT_OF_RANGE, ER_LONGITUDE_OUT_OF_RANGE, ER_UNIT_NOT_FOUND};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::spatial_reference::Ellipsoid;
 
@@ -11,14 +12,14 @@ pub(crate) fn check_geographic_range(at: Coord, function: &str) -> SqlResult<()>
             "Latitude {:.6} is out of range in function {function}. It must be within [-90.000000, 90.000000].",
             at.y
         );
-        return Err(SqlError::new(3617, text));
+        return Err(SqlError::new(ER_LATITUDE_OUT_OF_RANGE, text));
     }
     if !(at.x > -180.0 && at.x <= 180.0) {
         let text = format!(
             "Longitude {:.6} is out of range in function {function}. It must be within (-180.000000, 180.000000].",
             at.x
         );
-        return Err(SqlError::new(3616, text));
+        return Err(SqlError::new(ER_LONGITUDE_OUT_OF_RANGE, text));
     }
     Ok(())
 }
@@ -59,6 +60,6 @@ pub fn metres_per_unit(name: &str) -> SqlResult<f64> {
         ("nautical mile", 1852.0),
     ];
     let found = UNITS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-    let missing = || SqlError::new(3902, format!("There's no unit of measure named '{name}'."));
+    let missing = || SqlError::new(ER_UNIT_NOT_FOUND, format!("There's no unit of measure named '{name}'."));
     found.map(|(_, length)| *length).ok_or_else(missing)
 }

@@ -10,6 +10,7 @@ mod weight_table;
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
+use node_error_codes::{ER_UNKNOWN_CHARACTER_SET, ER_UNKNOWN_COLLATION};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use self::approximate::{
@@ -346,11 +347,12 @@ fn trim_spaces(mut s: &[u8]) -> &[u8] {
 /// Returns the default collation of a character set, or error 1115 if it is unknown.
 pub fn charset_default_collation(name: &str) -> SqlResult<Collation> {
     Collation::default_for_charset(name)
-        .ok_or_else(|| SqlError::new(1115, format!("Unknown character set: '{name}'")))
+        .ok_or_else(|| SqlError::new(ER_UNKNOWN_CHARACTER_SET, format!("Unknown character set: '{name}'")))
 }
 
 pub fn collation_by_name(name: &str) -> SqlResult<Collation> {
-    Collation::by_name(name).ok_or_else(|| SqlError::new(1273, format!("Unknown collation: '{name}'")))
+    Collation::by_name(name)
+        .ok_or_else(|| SqlError::new(ER_UNKNOWN_COLLATION, format!("Unknown collation: '{name}'")))
 }
 
 /// Returns whether a character of a LIKE pattern can narrow the range of an index.

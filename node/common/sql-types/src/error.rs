@@ -5,6 +5,12 @@ mod messages;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use node_error_codes::{
+    CR_SERVER_LOST, ER_GET_ERRNO, ER_INVALID_JSON_TEXT, ER_LOCK_DEADLOCK, ER_NOT_SUPPORTED_YET,
+    ER_PARSE_ERROR, ER_QUERY_TIMEOUT, ER_RECORD_FILE_FULL, ER_SP_WRONG_NO_OF_ARGS, ER_TABLE_DEF_CHANGED,
+    ER_TRUNCATED_WRONG_VALUE, ER_TRUNCATED_WRONG_VALUE_FOR_FIELD,
+};
+
 /// An error that is reported to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code} ({sqlstate}): {message}")]
@@ -54,66 +60,6 @@ pub type SignalConditionItems = Option<Arc<Vec<(&'static str, String)>>>;
 
 pub type SqlResult<T> = Result<T, SqlError>;
 
-/// Returns MySQL's SQLSTATE for an error number, defaulting to `HY000`.
-fn sqlstate_for_code(code: u16) -> &'static str {
-    match code {
-        1249 | 1261 | 1262 | 1265 | 1642 => "01000",
-        1329 | 1643 => "02000",
-        1040 => "08004",
-        1047 | 1053 => "08S01",
-        1314 | 1336 | 1415 | 1845 | 1846 => "0A000",
-        1645 => "0K000",
-        3004 => "0Z002",
-        1339 => "20000",
-        1222 | 1241 | 1242 => "21000",
-        1136 => "21S01",
-        1406 => "22001",
-        1264 | 1690 | 3669 => "22003",
-        1138 | 1263 => "22004",
-        1292 | 1367 => "22007",
-        1365 => "22012",
-        3156 => "22018",
-        3140 | 3141 | 3144 | 3146 | 3157 | 3158 => "22032",
-        3665 => "22035",
-        3666 => "2203F",
-        1048 | 1052 | 1062 | 1169 | 1216 | 1217 | 1451 | 1452 | 1557 => "23000",
-        1325 | 1326 => "24000",
-        1179 => "25000",
-        1568 => "25001",
-        1792 => "25006",
-        1045 => "28000",
-        1303 => "2F003",
-        1321 => "2F005",
-        1758 => "35000",
-        1046 => "3D000",
-        1213 => "40001",
-        1044 | 1049 | 1055 | 1056 | 1057 | 1059 | 1061 | 1063 | 1064 | 1065 | 1066 | 1067 | 1068 | 1069
-        | 1070 | 1071 | 1072 | 1073 | 1074 | 1075 | 1083 | 1090 | 1091 | 1101 | 1102 | 1103 | 1104 | 1106
-        | 1107 | 1110 | 1112 | 1113 | 1115 | 1118 | 1120 | 1121 | 1131 | 1132 | 1133 | 1139 | 1140 | 1141
-        | 1142 | 1143 | 1144 | 1145 | 1147 | 1149 | 1162 | 1163 | 1164 | 1166 | 1167 | 1170 | 1171 | 1172
-        | 1173 | 1176 | 1177 | 1178 | 1203 | 1211 | 1226 | 1227 | 1230 | 1231 | 1232 | 1234 | 1235 | 1239
-        | 1248 | 1250 | 1252 | 1253 | 1280 | 1281 | 1286 | 1304 | 1305 | 1308 | 1309 | 1310 | 1313 | 1318
-        | 1319 | 1320 | 1322 | 1323 | 1324 | 1327 | 1337 | 1338 | 1370 | 1403 | 1407 | 1410 | 1413 | 1414
-        | 1425 | 1426 | 1427 | 1439 | 1458 | 1582 | 1583 | 1630 | 1641 | 1701 | 3057 | 3143 | 3149 | 3152
-        | 3153 | 3154 | 3165 | 3667 | 3948 => "42000",
-        1050 => "42S01",
-        1051 | 1109 | 1146 => "42S02",
-        1060 => "42S21",
-        1054 | 1247 => "42S22",
-        1644 => "45000",
-        1317 => "70100",
-        1402 => "XA100",
-        1614 => "XA102",
-        1401 => "XAE03",
-        1397 => "XAE04",
-        1398 => "XAE05",
-        1399 => "XAE07",
-        1440 => "XAE08",
-        1400 => "XAE09",
-        _ => "HY000",
-    }
-}
-
 /// Truncates a value to 128 bytes for an error message.
 fn truncate_for_message(value: &str) -> &str {
     &value[..value.floor_char_boundary(128)]
@@ -124,7 +70,7 @@ impl SqlError {
     pub fn new(code: u16, message: impl Into<String>) -> Self {
         Self {
             code,
-            sqlstate: sqlstate_for_code(code).into(),
+            sqlstate: node_error_codes::sqlstate(code).into(),
             message: message.into(),
             condition_items: None,
             effect: ErrorTransactionEffect::default(),
@@ -135,7 +81,7 @@ impl SqlError {
     pub fn syntax(near: &str, line: u64) -> Self {
         let near: String = near.chars().take(80).collect();
         Self::new(
-            1064,
+            ER_PARSE_ERROR,
             format!(
                 "You have an error in your SQL syntax; check the manual that corresponds to your MySQL server version for the right syntax to use near '{near}' at line {line}"
             ),
@@ -144,12 +90,18 @@ impl SqlError {
     /// Error 1366. `kind` is `integer`, `decimal`, `double` or `string`.
     pub fn incorrect_value(kind: &str, value: &str, column: &str, row: usize) -> Self {
         let value = truncate_for_message(value);
-        Self::new(1366, format!("Incorrect {kind} value: '{value}' for column '{column}' at row {row}"))
+        Self::new(
+            ER_TRUNCATED_WRONG_VALUE_FOR_FIELD,
+            format!("Incorrect {kind} value: '{value}' for column '{column}' at row {row}"),
+        )
     }
     /// Error 1292, the counterpart of 1366 for a `date`, `time` or `datetime`.
     pub fn incorrect_temporal(kind: &str, value: &str, column: &str, row: usize) -> Self {
         let value = truncate_for_message(value);
-        Self::new(1292, format!("Incorrect {kind} value: '{value}' for column '{column}' at row {row}"))
+        Self::new(
+            ER_TRUNCATED_WRONG_VALUE,
+            format!("Incorrect {kind} value: '{value}' for column '{column}' at row {row}"),
+        )
     }
     /// Returns whether this is the error for writing to a read-only instance.
     pub fn is_read_only_server(&self) -> bool {
@@ -165,15 +117,16 @@ impl SqlError {
     }
     /// Returns the code that the client sees, which is 2013 for a lost connection.
     pub fn client_code(&self) -> u16 {
-        if self.code == 0 { 2013 } else { self.code }
+        if self.code == 0 { CR_SERVER_LOST } else { self.code }
     }
     pub fn deadlock() -> Self {
-        let error = Self::new(1213, "Deadlock found when trying to get lock; try restarting transaction");
+        let error =
+            Self::new(ER_LOCK_DEADLOCK, "Deadlock found when trying to get lock; try restarting transaction");
         Self { effect: ErrorTransactionEffect::TransactionRolledBack, ..error }
     }
     /// Error 1412: the plan was built for another version of the table.
     pub fn stale_definition() -> Self {
-        let error = Self::new(1412, "Table definition has changed, please retry transaction");
+        let error = Self::new(ER_TABLE_DEF_CHANGED, "Table definition has changed, please retry transaction");
         Self { effect: ErrorTransactionEffect::Retry(RetryReason::StalePlan), ..error }
     }
     /// Error 1205: a schema change on the table outlasted the statement's lock wait.
@@ -189,12 +142,12 @@ impl SqlError {
     pub fn wrong_argument_count(routine: [&str; 3], expected: usize, got: usize) -> Self {
         let [kind, database, name] = routine;
         let text = format!("Incorrect number of arguments for {kind} {database}.{name}");
-        Self::new(1318, format!("{text}; expected {expected}, got {got}"))
+        Self::new(ER_SP_WRONG_NO_OF_ARGS, format!("{text}; expected {expected}, got {got}"))
     }
     /// Error 1114: sorting, grouping or hashing ran out of space for temporary files.
     pub fn temporary_files_full() -> Self {
         let advice = "no space is left for temporary files; select fewer rows, or sort and group by an index";
-        Self::new(1114, format!("The table '/tmp/#sql' is full: {advice}"))
+        Self::new(ER_RECORD_FILE_FULL, format!("The table '/tmp/#sql' is full: {advice}"))
     }
     /// Converts an I/O error on a temporary file.
     pub fn from_temporary_file_error(error: std::io::Error) -> Self {
@@ -205,7 +158,7 @@ impl SqlError {
     }
     /// Adds the table name to the column in an invalid-JSON error (3140), as MySQL does.
     pub fn qualify_json_column(mut self, table: &str) -> Self {
-        if self.code == 3140 {
+        if self.code == ER_INVALID_JSON_TEXT {
             self.message = self.message.replacen(" for column '", &format!(" for column '{table}."), 1);
         }
         self
@@ -241,7 +194,7 @@ impl SqlError {
     /// Returns error 1030: the volume has no quorum, or storage has refused a request.
     pub fn volume_unavailable(reason: &str) -> Self {
         Self::new(
-            1030,
+            ER_GET_ERRNO,
             format!("Got error 168 - 'the volume is not available: {reason}' from storage engine"),
         )
     }
@@ -250,7 +203,7 @@ impl SqlError {
         let text = "Query execution was interrupted: the outcome of the commit is unknown";
         Self {
             effect: ErrorTransactionEffect::OutcomeUnknown,
-            ..Self::new(3024, format!("{text}: {reason}"))
+            ..Self::new(ER_QUERY_TIMEOUT, format!("{text}: {reason}"))
         }
     }
 }
@@ -264,4 +217,4 @@ pub enum WarningLevel {
 }
 
 /// The warning code for a value that has no effect.
-pub const NO_EFFECT_WARNING: u16 = 1235;
+pub const NO_EFFECT_WARNING: u16 = ER_NOT_SUPPORTED_YET;

@@ -3,6 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use node_error_codes::{
+    ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
+    ER_NEED_REPREPARE, ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_TIMEOUT, ER_READ_ONLY_MODE, ER_UNKNOWN_ERROR,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{SqlError, SqlResult};
@@ -131,15 +135,17 @@ impl FaultRule {
         use FaultEvent::{Commit, Read, Write};
         let reason = "simulated by a fault rule";
         Some(match (code, self.timing, self.event) {
-            (3024, _, Commit) => SqlError::commit_outcome_unknown(reason),
+            (ER_QUERY_TIMEOUT, _, Commit) => SqlError::commit_outcome_unknown(reason),
             (_, FaultTiming::After, _) => return None,
-            (1030, ..) => SqlError::volume_unavailable(reason),
-            (1213, ..) => SqlError::deadlock(),
-            (1205, _, Read | Write) => SqlError::lock_timeout(),
-            (1615, _, Read | Write) => SqlError::new(code, "Prepared statement needs to be re-prepared"),
-            (1290, _, Write | Commit) => SqlError::read_only_server(),
-            (1836, _, Write | Commit) => SqlError::read_only_mode(),
-            (1792, _, Write) => SqlError::read_only_transaction(),
+            (ER_GET_ERRNO, ..) => SqlError::volume_unavailable(reason),
+            (ER_LOCK_DEADLOCK, ..) => SqlError::deadlock(),
+            (ER_LOCK_WAIT_TIMEOUT, _, Read | Write) => SqlError::lock_timeout(),
+            (ER_NEED_REPREPARE, _, Read | Write) => {
+                SqlError::new(code, "Prepared statement needs to be re-prepared")
+            }
+            (ER_OPTION_PREVENTS_STATEMENT, _, Write | Commit) => SqlError::read_only_server(),
+            (ER_READ_ONLY_MODE, _, Write | Commit) => SqlError::read_only_mode(),
+            (ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, _, Write) => SqlError::read_only_transaction(),
             _ => return None,
         })
     }
@@ -155,7 +161,7 @@ impl FaultRule {
             }
             _ => return Ok(()),
         };
-        Err(SqlError::new(1105, problem))
+        Err(SqlError::new(ER_UNKNOWN_ERROR, problem))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Parses dates and times as MySQL does, and formats them canonically.
 
+use node_error_codes::{ER_WARN_DEPRECATED_DATETIME_DELIMITER, ER_WARN_DEPRECATED_SUPERFLUOUS_DELIMITER};
+
 use crate::error::SqlError;
 use crate::sql_mode::SqlMode;
 use crate::time_zone::SqlTimeZone;
@@ -336,10 +338,14 @@ pub fn deprecated_delimiter_warning(text: &str, row: usize) -> Option<SqlError> 
         let prefix =
             format!("Delimiter '{found}' in position {at} in datetime value '{text}' at row {row} is");
         Some(match instead {
-            Some(instead) => {
-                SqlError::new(4095, format!("{prefix} deprecated. Prefer the standard '{instead}'."))
-            }
-            None => SqlError::new(4096, format!("{prefix} superfluous and is deprecated. Please remove.")),
+            Some(instead) => SqlError::new(
+                ER_WARN_DEPRECATED_DATETIME_DELIMITER,
+                format!("{prefix} deprecated. Prefer the standard '{instead}'."),
+            ),
+            None => SqlError::new(
+                ER_WARN_DEPRECATED_SUPERFLUOUS_DELIMITER,
+                format!("{prefix} superfluous and is deprecated. Please remove."),
+            ),
         })
     };
     let is_blank = |at: usize| bytes.get(at).is_some_and(u8::is_ascii_whitespace);

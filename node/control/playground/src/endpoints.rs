@@ -20,6 +20,7 @@ use std::net::{Shutdown, TcpListener, TcpStream as StdStream};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use node_error_codes::ER_SERVER_SHUTDOWN;
 use node_mysql::{HandoffSender, MysqlError, reject_connection};
 use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::unix::pipe;
@@ -173,7 +174,7 @@ fn send_unavailable_error(client: &StdStream, endpoint: &EndpointKind) {
         EndpointKind::Reader(_) => "The cluster currently has no instance available for reads; try again",
         EndpointKind::Instance(_) | EndpointKind::InstanceNumber(_) => "This instance is not running",
     };
-    reject_connection(client, &MysqlError::new(1053, "08S01", text));
+    reject_connection(client, &MysqlError::new(ER_SERVER_SHUTDOWN, text));
 }
 
 #[cfg(test)]

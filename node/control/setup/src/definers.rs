@@ -4,6 +4,7 @@
 //! its privileges.
 
 use mysql::Conn;
+use node_error_codes::ER_CANNOT_USER;
 
 use super::sql::{SqlError, execute, query_bytes, quote_name, quote_text};
 
@@ -24,7 +25,7 @@ pub fn create_placeholder(
     drop_placeholder(connection, &account)?;
     let login = format!("IDENTIFIED WITH mysql_native_password AS '{PASSWORD_HASH}' ACCOUNT LOCK");
     match execute(connection, &format!("CREATE USER {account} {login}")) {
-        Err(SqlError::Server { code: 1396, .. }) => return Ok(false),
+        Err(SqlError::Server { code: ER_CANNOT_USER, .. }) => return Ok(false),
         created => created?,
     }
     for database in databases {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crds::setup::GrantSpec;
+use node_error_codes::{ER_BAD_DB_ERROR, ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE};
 
 use super::sql::{SqlError, quote_name};
 
@@ -86,7 +87,7 @@ pub fn widen_revoke(statement: &str, error: &SqlError) -> Option<String> {
     };
     // A privilege on a table covers the same privilege on its columns.
     let name = name.split_once(" (").map_or(name, |(name, _)| name);
-    matches!(error, SqlError::Server { code: 1049 | 1054 | 1146, .. })
+    matches!(error, SqlError::Server { code: ER_BAD_DB_ERROR | ER_BAD_FIELD_ERROR | ER_NO_SUCH_TABLE, .. })
         .then(|| format!("REVOKE CREATE, {name} ON {rest}"))
 }
 

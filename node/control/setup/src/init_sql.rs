@@ -8,6 +8,7 @@
 
 use crds::setup::{InitScript, KeyReference};
 use mysql::Conn;
+use node_error_codes::ER_BAD_DB_ERROR;
 
 use super::definers;
 pub use super::script::decode_script;
@@ -121,7 +122,7 @@ pub fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Resul
     }
     match execute(&mut connection, &format!("USE {}", quote_name(database))) {
         // If the default database was dropped, the script has to select its own.
-        Ok(()) | Err(SqlError::Server { code: 1049, .. }) => {}
+        Ok(()) | Err(SqlError::Server { code: ER_BAD_DB_ERROR, .. }) => {}
         Err(error) => return Err(error.into()),
     }
     let mut runner =

@@ -4,6 +4,11 @@ use std::mem::ManuallyDrop;
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, Row, Value};
+use node_error_codes::{
+    ER_BAD_DB_ERROR, ER_ERROR_DURING_COMMIT, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
+    ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT,
+    ER_READ_ONLY_MODE, ER_SERVER_SHUTDOWN,
+};
 use sha2::{Digest, Sha256};
 
 /// Why a statement failed.
@@ -39,14 +44,32 @@ impl SqlError {
     pub fn has_unknown_outcome(&self) -> bool {
         matches!(
             self,
-            SqlError::Connection(_) | SqlError::Server { code: 1030 | 1053 | 1180 | 1317 | 3024, .. }
+            SqlError::Connection(_)
+                | SqlError::Server {
+                    code: ER_GET_ERRNO
+                        | ER_SERVER_SHUTDOWN
+                        | ER_ERROR_DURING_COMMIT
+                        | ER_QUERY_INTERRUPTED
+                        | ER_QUERY_TIMEOUT,
+                    ..
+                }
         )
     }
 
     /// Returns whether a retry may succeed. That includes a lock wait timeout (1205), a conflict (1213) and a
     /// writer that has become a replica (1290, 1836).
     pub fn is_transient(&self) -> bool {
-        self.has_unknown_outcome() || matches!(self, SqlError::Server { code: 1205 | 1213 | 1290 | 1836, .. })
+        self.has_unknown_outcome()
+            || matches!(
+                self,
+                SqlError::Server {
+                    code: ER_LOCK_WAIT_TIMEOUT
+                        | ER_LOCK_DEADLOCK
+                        | ER_OPTION_PREVENTS_STATEMENT
+                        | ER_READ_ONLY_MODE,
+                    ..
+                }
+            )
     }
 
     /// Removes the server's message, which can quote the statement.
@@ -132,7 +155,7 @@ pub fn try_lock(connection: &mut Conn, name: &str) -> Result<bool, SqlError> {
 /// Creates a table in the operator's database unless it exists. `table` includes the database.
 pub fn ensure_journal_table(connection: &mut Conn, table: &str, columns: &str) -> Result<(), SqlError> {
     match execute(connection, &format!("SELECT 1 FROM {table} LIMIT 0")) {
-        Err(SqlError::Server { code: 1049 | 1146, .. }) => {}
+        Err(SqlError::Server { code: ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE, .. }) => {}
         other => return other,
     }
     execute(connection, &format!("CREATE DATABASE IF NOT EXISTS {}", crds::setup::JOURNAL_DATABASE))?;

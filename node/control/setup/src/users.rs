@@ -6,6 +6,9 @@
 
 use crds::setup::UserSpec;
 use mysql::Conn;
+use node_error_codes::{
+    ER_CANNOT_USER, ER_NONEXISTING_GRANT, ER_NONEXISTING_PROC_GRANT, ER_NONEXISTING_TABLE_GRANT,
+};
 
 use super::definers;
 use super::grants::{Grants, widen_revoke};
@@ -113,7 +116,11 @@ fn apply_grants(connection: &mut Conn, account: &str, desired: &Grants) -> Resul
             }
             match result {
                 // An earlier REVOKE has already removed the privilege.
-                Ok(()) | Err(SqlError::Server { code: 1141 | 1147 | 1403, .. }) => {}
+                Ok(())
+                | Err(SqlError::Server {
+                    code: ER_NONEXISTING_GRANT | ER_NONEXISTING_TABLE_GRANT | ER_NONEXISTING_PROC_GRANT,
+                    ..
+                }) => {}
                 Err(error) if error.is_transient() => return Err(error.into()),
                 Err(error) => _ = failure.get_or_insert(UserError::Grant { statement, error }),
             }
@@ -133,7 +140,7 @@ fn account_digest(
     password: &Password,
 ) -> Result<Option<String>, SqlError> {
     let definition = match query_bytes(connection, &format!("SHOW CREATE USER {account}")) {
-        Err(SqlError::Server { code: 1396, .. }) => return Ok(None),
+        Err(SqlError::Server { code: ER_CANNOT_USER, .. }) => return Ok(None),
         definition => definition?,
     };
     let grants = match user.grants {

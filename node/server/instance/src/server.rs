@@ -15,6 +15,7 @@ use node_coordination::cluster_locks::ClusterLockAgent;
 use node_core::ids::Incarnation;
 use node_core::quorum::ClusterMode;
 use node_engine::{Engine, EngineStore, LockServerClient, STORAGE_OUTDATED_WARNING};
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_locks::Mutex;
 use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
 use node_sql::ConflictDescription;
@@ -359,7 +360,9 @@ impl MysqlServer {
         {
             tracing::warn!(parameter = LOWER_CASE_NAMES, "{warning}");
         }
-        recorded.map(drop).ok_or_else(|| SqlError::new(1105, "the writer has not initialized the volume yet"))
+        recorded
+            .map(drop)
+            .ok_or_else(|| SqlError::new(ER_UNKNOWN_ERROR, "the writer has not initialized the volume yet"))
     }
     /// Records the volume's settings and creates the configured database if `create` is set. Otherwise only
     /// reads them, and returns an error if one is missing.
@@ -381,7 +384,7 @@ impl MysqlServer {
     pub(crate) fn publish_forwarding_address(&self) -> SqlResult<()> {
         let mut address = self.server.local_addr();
         if address.ip().is_unspecified() {
-            let unknown = || SqlError::new(1105, "cannot determine this instance's IP address");
+            let unknown = || SqlError::new(ER_UNKNOWN_ERROR, "cannot determine this instance's IP address");
             address.set_ip(address_hints::local_ip(&self.storage).ok_or_else(unknown)?);
         }
         let endpoint =

@@ -4,6 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use node_error_codes::{
+    ER_KILL_DENIED_ERROR, ER_MAX_PREPARED_STMT_COUNT_REACHED, ER_NO_SUCH_THREAD, ER_STMT_HAS_NO_OPEN_CURSOR,
+    ER_WRONG_ARGUMENTS,
+};
 
 use crate::codec::{MalformedPacket, PayloadReader};
 use crate::constants::{Command, capability, column_flag, column_type, status};
@@ -162,12 +166,12 @@ impl Client {
                 if !self.handler.may_kill(id) {
                     write_error(
                         out,
-                        &MysqlError::new(1095, "HY000", format!("You are not owner of thread {id}")),
+                        &MysqlError::new(ER_KILL_DENIED_ERROR, format!("You are not owner of thread {id}")),
                     );
                     return Ok(PostCommandAction::Command);
                 }
                 let found = shared.registry.kill_connection(id);
-                let unknown = || MysqlError::new(1094, "HY000", format!("Unknown thread id: {id}"));
+                let unknown = || MysqlError::new(ER_NO_SUCH_THREAD, format!("Unknown thread id: {id}"));
                 self.write_ok_or_error(found.then_some(()).ok_or_else(unknown), out);
             }
             Command::Debug => match self.handler.debug() {
@@ -225,7 +229,7 @@ impl Client {
             let text = format!(
                 "Can't create more than max_prepared_stmt_count statements (current value: {STATEMENTS_MAX})"
             );
-            return write_error(out, &MysqlError::new(1461, "42000", text));
+            return write_error(out, &MysqlError::new(ER_MAX_PREPARED_STMT_COUNT_REACHED, text));
         }
         self.last_statement = self.last_statement.wrapping_add(1).max(1);
         let id = self.last_statement;
@@ -276,8 +280,9 @@ impl Client {
             return Ok(PostCommandAction::Command);
         };
         statement.cursor = None;
-        let wrong_arguments =
-            |what: &str| MysqlError::new(1210, "HY000", format!("Incorrect arguments to mysqld_stmt_{what}"));
+        let wrong_arguments = |what: &str| {
+            MysqlError::new(ER_WRONG_ARGUMENTS, format!("Incorrect arguments to mysqld_stmt_{what}"))
+        };
         if statement.long_data_rejected {
             statement.clear_long_data();
             write_error(out, &wrong_arguments("send_long_data"));
@@ -312,7 +317,7 @@ impl Client {
         };
         let Some(cursor) = &mut statement.cursor else {
             let text = format!("The statement ({id}) has no open cursor.");
-            write_error(out, &MysqlError::new(1421, "HY000", text));
+            write_error(out, &MysqlError::new(ER_STMT_HAS_NO_OPEN_CURSOR, text));
             return Ok(());
         };
         for row in cursor.rows.drain(..cursor.rows.len().min(count as usize)) {

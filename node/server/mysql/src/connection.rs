@@ -5,6 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_error_codes::{ER_NET_PACKET_TOO_LARGE, ER_NET_PACKETS_OUT_OF_ORDER, ER_NET_UNCOMPRESS_ERROR};
 use node_locks::memory_budget;
 
 use crate::client::{Client, PostCommandAction};
@@ -169,18 +170,18 @@ impl Connection {
         tracing::info!(connection = self.transport.entry.id, %problem, "closing the connection after a protocol error");
         let (sequence, error) = match problem {
             PacketError::OutOfOrder { got, .. } => {
-                (got, MysqlError::new(1156, "08S01", "Got packets out of order"))
+                (got, MysqlError::new(ER_NET_PACKETS_OUT_OF_ORDER, "Got packets out of order"))
             }
             PacketError::TooLarge { .. } => {
                 let text = "Got a packet bigger than 'max_allowed_packet' bytes";
-                (self.reader.response_sequence(), MysqlError::new(1153, "08S01", text))
+                (self.reader.response_sequence(), MysqlError::new(ER_NET_PACKET_TOO_LARGE, text))
             }
             PacketError::OutOfMemory(bytes) => {
                 (self.reader.response_sequence(), MysqlError::out_of_memory("a packet", bytes))
             }
             PacketError::Corrupt => {
                 let text = "Couldn't uncompress communication packet";
-                (self.reader.response_sequence(), MysqlError::new(1157, "08S01", text))
+                (self.reader.response_sequence(), MysqlError::new(ER_NET_UNCOMPRESS_ERROR, text))
             }
         };
         self.close_with_error(sequence.wrapping_add(1), &error, scratch)

@@ -344,7 +344,7 @@ mod tests {
         };
         let mut out = PacketWriter::default();
         write_ok(&mut out, &outcome, status::MORE_RESULTS);
-        write_error(&mut out, &MysqlError::new(1146, "42S02", "no"));
+        write_error(&mut out, &MysqlError::new(1146, "no"));
         write_end(&mut out, 0, &outcome, 0);
         write_column(&mut out, &column, false);
         let packets: [&[u8]; 4] = [

@@ -15,6 +15,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_ACCESS_DENIED_ERROR, ER_HANDSHAKE_ERROR, ER_NOT_SUPPORTED_AUTH_MODE, ER_SECURE_TRANSPORT_REQUIRED,
+    ER_UNKNOWN_ERROR,
+};
 use rustls::ServerConfig;
 
 use crate::auth::{Account, AuthPlugin, CLEAR_PASSWORD_PLUGIN, Salt, new_salt};
@@ -124,9 +128,9 @@ impl Login {
             Ok(None) => {
                 let text = "Client does not support authentication protocol requested by server; \
                             consider upgrading MySQL client";
-                return Ok(LoginStep::Refused(MysqlError::new(1251, "08004", text)));
+                return Ok(LoginStep::Refused(MysqlError::new(ER_NOT_SUPPORTED_AUTH_MODE, text)));
             }
-            Err(_) => return Ok(LoginStep::Refused(MysqlError::new(1043, "08S01", "Bad handshake"))),
+            Err(_) => return Ok(LoginStep::Refused(MysqlError::new(ER_HANDSHAKE_ERROR, "Bad handshake"))),
         };
         let response = std::mem::take(&mut identity.response);
         let account = backend.account(&identity.user, &self.host);
@@ -211,8 +215,7 @@ impl Login {
         } else {
             let Ok(key) = shared.rsa_key.get_or_init(RsaKeyPair::generate) else {
                 return LoginStep::Refused(MysqlError::new(
-                    1105,
-                    "HY000",
+                    ER_UNKNOWN_ERROR,
                     "Cannot generate an RSA key to encrypt the password; connect with TLS instead",
                 ));
             };
@@ -263,7 +266,7 @@ impl Login {
             let (user, host, using_password) =
                 (&identity.user, &self.host, if password { "YES" } else { "NO" });
             let text = format!("Access denied for user '{user}'@'{host}' (using password: {using_password})");
-            return LoginStep::Refused(MysqlError::new(1045, "28000", text));
+            return LoginStep::Refused(MysqlError::new(ER_ACCESS_DENIED_ERROR, text));
         };
         if let Some(error) = account.login_error {
             return LoginStep::Refused(error);
@@ -271,7 +274,7 @@ impl Login {
         if !encrypted && !self.unix_socket && !account.is_cluster_peer && backend.requires_tls() {
             let text =
                 "Connections using insecure transport are prohibited while --require_secure_transport=ON.";
-            return LoginStep::Refused(MysqlError::new(3159, "HY000", text));
+            return LoginStep::Refused(MysqlError::new(ER_SECURE_TRANSPORT_REQUIRED, text));
         }
         LoginStep::Authenticated(identity)
     }

@@ -226,10 +226,14 @@ fn check_error_packet(payload: &[u8]) -> Result<(), PeerError> {
     let state = match reader.rest() {
         [b'#', rest @ ..] if rest.len() >= 5 => rest,
         rest => {
-            return Err(PeerError::Refused(MysqlError::new(code, "HY000", String::from_utf8_lossy(rest))));
+            return Err(PeerError::Refused(MysqlError::with_sqlstate(
+                code,
+                "HY000",
+                String::from_utf8_lossy(rest),
+            )));
         }
     };
     let (state, text) = state.split_at(5);
     let state = str::from_utf8(state).unwrap_or("HY000");
-    Err(PeerError::Refused(MysqlError::new(code, state, String::from_utf8_lossy(text))))
+    Err(PeerError::Refused(MysqlError::with_sqlstate(code, state, String::from_utf8_lossy(text))))
 }

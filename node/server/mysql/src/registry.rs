@@ -12,6 +12,7 @@ use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node_error_codes::{ER_CLIENT_INTERACTION_TIMEOUT, ER_SERVER_SHUTDOWN};
 use node_locks::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -49,12 +50,12 @@ impl CloseReason {
     pub(crate) fn error(self, request_pending: bool) -> Option<MysqlError> {
         match self {
             Self::Shutdown => {
-                request_pending.then(|| MysqlError::new(1053, "08S01", "Server shutdown in progress"))
+                request_pending.then(|| MysqlError::new(ER_SERVER_SHUTDOWN, "Server shutdown in progress"))
             }
             Self::Idle => {
                 let text = "The client was disconnected by the server because of inactivity. \
                             See wait_timeout and interactive_timeout for configuring this behavior.";
-                Some(MysqlError::new(4031, "HY000", text))
+                Some(MysqlError::new(ER_CLIENT_INTERACTION_TIMEOUT, text))
             }
             // As in MySQL, a session that kills itself gets the statement's response, and other sessions just
             // lose the connection.

@@ -9,6 +9,9 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use node_error_codes::{
+    ER_CLIENT_LOCAL_FILES_DISABLED, ER_NET_ERROR_ON_WRITE, ER_NET_READ_ERROR, ER_OUT_OF_RESOURCES,
+};
 use node_locks::memory_budget::MemoryReservation;
 use node_sql_types::length_encoding::put_lenenc;
 
@@ -44,7 +47,7 @@ impl ServerCursor {
         self.bytes += row.len();
         if self.bytes > CURSOR_BYTES_MAX {
             let text = format!("The cursor's rows take more than {CURSOR_BYTES_MAX} bytes");
-            return Err(MysqlError::new(1041, "HY000", text));
+            return Err(MysqlError::new(ER_OUT_OF_RESOURCES, text));
         }
         if !self.reservation.resize(self.bytes) {
             return Err(MysqlError::out_of_memory("the rows of a cursor", self.bytes));
@@ -222,7 +225,7 @@ impl<'a> Responder<'a> {
             Err(error) => {
                 tracing::info!(%error, "LOAD DATA LOCAL upload from the client was interrupted");
                 (self.disconnected, self.receiving_file) = (true, false);
-                Err(MysqlError::new(1158, "08S01", "Got an error reading communication packets"))
+                Err(MysqlError::new(ER_NET_READ_ERROR, "Got an error reading communication packets"))
             }
         }
     }
@@ -236,7 +239,7 @@ impl<'a> Responder<'a> {
             || (self.out.pending().len() > bytes && self.out.send(&mut *self.client.transport).is_err())
         {
             self.disconnected = true;
-            return Err(MysqlError::new(1160, "08S01", "Got an error writing communication packets"));
+            return Err(MysqlError::new(ER_NET_ERROR_ON_WRITE, "Got an error writing communication packets"));
         }
         Ok(())
     }
@@ -300,7 +303,7 @@ impl ResultWriter for Responder<'_> {
         if self.capabilities & capability::LOCAL_FILES == 0 {
             let text =
                 "Loading local data is disabled; this must be enabled on both the client and server sides";
-            return Err(MysqlError::new(3948, "42000", text));
+            return Err(MysqlError::new(ER_CLIENT_LOCAL_FILES_DISABLED, text));
         }
         if !self.receiving_file {
             self.begin_result()?;

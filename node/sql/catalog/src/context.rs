@@ -13,6 +13,11 @@ use node_binlog_store::{BinaryLog, LogMetrics, LogStatus};
 use node_coordination::cluster_locks::SessionClusterLocks;
 use node_coordination::table_locks::LockWaitLimits;
 use node_coordination::{ClusterHost, CoordinationState, LockingSession};
+use node_error_codes::{
+    ER_CUT_VALUE_GROUP_CONCAT, ER_DATETIME_FUNCTION_OVERFLOW, ER_DIVISION_BY_ZERO,
+    ER_INVALID_ARGUMENT_FOR_LOGARITHM, ER_INVALID_JSON_VALUE_FOR_CAST, ER_TRUNCATED_WRONG_VALUE,
+    ER_WARN_ALLOWED_PACKET_OVERFLOWED, ER_WARN_DATA_OUT_OF_RANGE, ER_WRONG_VALUE_FOR_TYPE,
+};
 use node_fault_rules::InstanceFaults;
 use node_locks::memory_budget::MemoryReservation;
 use node_locks::{Condvar, Mutex, runtime};
@@ -458,7 +463,18 @@ impl SessionState {
         }
         if self.statement.strict_dml
             && level == WarningLevel::Warning
-            && matches!(error.code, 1260 | 1264 | 1292 | 1301 | 1365 | 1411 | 1441 | 3020 | 3156)
+            && matches!(
+                error.code,
+                ER_CUT_VALUE_GROUP_CONCAT
+                    | ER_WARN_DATA_OUT_OF_RANGE
+                    | ER_TRUNCATED_WRONG_VALUE
+                    | ER_WARN_ALLOWED_PACKET_OVERFLOWED
+                    | ER_DIVISION_BY_ZERO
+                    | ER_WRONG_VALUE_FOR_TYPE
+                    | ER_DATETIME_FUNCTION_OVERFLOW
+                    | ER_INVALID_ARGUMENT_FOR_LOGARITHM
+                    | ER_INVALID_JSON_VALUE_FOR_CAST
+            )
         {
             self.statement.error.get_or_insert_with(|| error.clone());
         }

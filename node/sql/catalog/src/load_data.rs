@@ -1,5 +1,6 @@
 //! A streaming parser for LOAD DATA input.
 
+use node_error_codes::ER_TOO_BIG_ROWSIZE;
 use node_sql_parser::ast::LoadDataFormat;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -171,7 +172,10 @@ impl<'a> LoadDataRowReader<'a> {
             self.at += run;
             if *length + text.len() > self.max_row_bytes {
                 let what = format!("A row of '{}' has more than {} bytes", format.name, self.max_row_bytes);
-                return Err(SqlError::new(1118, format!("{what}; see borealis_max_transaction_bytes")));
+                return Err(SqlError::new(
+                    ER_TOO_BIG_ROWSIZE,
+                    format!("{what}; see borealis_max_transaction_bytes"),
+                ));
             }
         };
         *length += text.len();

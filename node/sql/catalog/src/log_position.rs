@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use node_binlog_store::{GtidState, LogStatus};
+use node_error_codes::ER_NOT_SUPPORTED_YET;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::context::InstanceState;
@@ -82,7 +83,7 @@ impl InstanceState {
                 Ok(GtidState { purged: executed.clone(), executed })
             }
             LogPosition::Unknown { has_gtids: true } => Err(SqlError::new(
-                1235,
+                ER_NOT_SUPPORTED_YET,
                 "A read replica cannot tell which GTIDs its rows contain. \
                  Read gtid_executed on a writer, or run mysqldump with --set-gtid-purged=OFF",
             )),

@@ -14,6 +14,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use foldhash::HashMap;
+use node_error_codes::{
+    ER_GLOBAL_VARIABLE, ER_INCORRECT_GLOBAL_LOCAL_VAR, ER_LOCAL_VARIABLE, ER_TRUNCATED_WRONG_VALUE,
+    ER_WARN_DEPRECATED_SYNTAX,
+};
 use node_locks::RwLock;
 use node_sql_parser::ast::VariableScope;
 use node_sql_types::charset::{Charset, is_valid_client_charset};
@@ -207,7 +211,10 @@ impl GlobalVariables {
     pub fn get(&self, name: &str) -> SqlResult<Value> {
         let variable = self.definition(name)?;
         if variable.scopes == VariableScopes::Session {
-            return Err(SqlError::new(1238, format!("Variable '{}' is a SESSION variable", variable.name)));
+            return Err(SqlError::new(
+                ER_INCORRECT_GLOBAL_LOCAL_VAR,
+                format!("Variable '{}' is a SESSION variable", variable.name),
+            ));
         }
         Ok(self.value(variable.name))
     }
@@ -412,9 +419,10 @@ impl SessionVariables {
     /// Like [`Self::get`], but fails with error 1238 for a global-only variable.
     pub fn get_session(&self, name: &str) -> SqlResult<Value> {
         match self.globals.definition(name)? {
-            VariableDef { name, scopes: VariableScopes::Global, .. } => {
-                Err(SqlError::new(1238, format!("Variable '{name}' is a GLOBAL variable")))
-            }
+            VariableDef { name, scopes: VariableScopes::Global, .. } => Err(SqlError::new(
+                ER_INCORRECT_GLOBAL_LOCAL_VAR,
+                format!("Variable '{name}' is a GLOBAL variable"),
+            )),
             variable => Ok(self.value(variable.name)),
         }
     }
@@ -491,10 +499,10 @@ impl SessionVariables {
         }
         let refused = match (scope, variable.scopes) {
             (VariableScope::Session, VariableScopes::Global) => {
-                Some((1229, "a GLOBAL variable and should be set with SET GLOBAL"))
+                Some((ER_GLOBAL_VARIABLE, "a GLOBAL variable and should be set with SET GLOBAL"))
             }
             (VariableScope::Global, VariableScopes::Session) => {
-                Some((1228, "a SESSION variable and can't be used with SET GLOBAL"))
+                Some((ER_LOCAL_VARIABLE, "a SESSION variable and can't be used with SET GLOBAL"))
             }
             _ => None,
         };
@@ -533,7 +541,7 @@ impl SessionVariables {
         }
         if variable.name == "explicit_defaults_for_timestamp" && value == Value::Int(0) {
             let text = format!("'{}' is deprecated and will be removed in a future release.", variable.name);
-            warning = Some(SqlError::new(1287, text));
+            warning = Some(SqlError::new(ER_WARN_DEPRECATED_SYNTAX, text));
         }
         Ok((Some(value), warning))
     }
@@ -551,7 +559,10 @@ impl SessionVariables {
         if self.sql_mode().contains(SqlMode::STRICT_ALL_TABLES) {
             return Err(SqlError::wrong_variable_value(variable.name, &shown));
         }
-        Ok(Some(SqlError::new(1292, format!("Truncated incorrect {} value: '{shown}'", variable.name))))
+        Ok(Some(SqlError::new(
+            ER_TRUNCATED_WRONG_VALUE,
+            format!("Truncated incorrect {} value: '{shown}'", variable.name),
+        )))
     }
     /// Executes SET NAMES; a `charset` of `None` selects the server default. If `literals` is false, string
     /// literals use the database's character set.

@@ -13,6 +13,10 @@ use std::sync::{Arc, Once, atomic};
 use foldhash::HashMap;
 use libsqlite3_sys as ffi;
 use node_coordination::table_locks::{LockOwnerRegistration, MetadataLockSet};
+use node_error_codes::{
+    ER_TOO_MANY_FIELDS, ER_UNKNOWN_ERROR, ER_WARN_ALLOWED_PACKET_OVERFLOWED, ER_WINDOW_FRAME_ILLEGAL,
+    ER_WRONG_GROUP_FIELD,
+};
 use node_locks::Mutex;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::{SessionContext, SessionState};
@@ -354,7 +358,10 @@ impl QueryEngine {
             Some(ErrorCode::OperationInterrupted) => return SqlError::interrupted(),
             Some(ErrorCode::DiskFull) => return SqlError::temporary_files_full(),
             Some(ErrorCode::TooBig) => {
-                return SqlError::new(1301, "A value or row is larger than 1000000000 bytes");
+                return SqlError::new(
+                    ER_WARN_ALLOWED_PACKET_OVERFLOWED,
+                    "A value or row is larger than 1000000000 bytes",
+                );
             }
             _ => {}
         }
@@ -368,7 +375,7 @@ impl QueryEngine {
             return SqlError::value_out_of_range("BIGINT", "expression");
         }
         if text.contains("GROUP BY clause") {
-            return SqlError::new(1056, "Can't group on an aggregate function");
+            return SqlError::new(ER_WRONG_GROUP_FIELD, "Can't group on an aggregate function");
         }
         if text.contains("misuse of aggregate") {
             return SqlError::misused_aggregate();
@@ -377,7 +384,7 @@ impl QueryEngine {
         // parameter.
         if text.contains("must be a non-negative") {
             let failure = "frame start or end is negative, NULL or of non-integral type";
-            return SqlError::new(3586, format!("Window '<unnamed window>': {failure}"));
+            return SqlError::new(ER_WINDOW_FRAME_ILLEGAL, format!("Window '<unnamed window>': {failure}"));
         }
         if text.contains("._k") {
             return SqlError::unsupported("changes of tables that an outer join has in parentheses");
@@ -386,7 +393,7 @@ impl QueryEngine {
             return SqlError::too_many_tables();
         }
         if text.contains("too many columns") {
-            return SqlError::new(1117, "Too many columns");
+            return SqlError::new(ER_TOO_MANY_FIELDS, "Too many columns");
         }
         if [
             "Recursion limit",
@@ -410,7 +417,7 @@ impl QueryEngine {
             return SqlError::wrong_arguments("EXECUTE");
         }
         tracing::warn!(%text, sql, "SQLite rejected a translated statement");
-        SqlError::new(1105, "Unknown error")
+        SqlError::new(ER_UNKNOWN_ERROR, "Unknown error")
     }
 }
 

@@ -27,6 +27,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use node_binlog_store::is_logging;
+use node_error_codes::{ER_FK_CANNOT_DROP_PARENT, ER_FORBID_SCHEMA_CHANGE, ER_TRUNCATE_ILLEGAL_FK};
 use node_schema_change::{
     BatchLimits, CatalogSession, ChangeClaim, RunningChange, check_not_changing, decode_table_definition,
     drop_table, truncate_table,
@@ -437,7 +438,7 @@ impl<'a> DdlExecutor<'a> {
                 let text = format!(
                     "Cannot truncate a table referenced in a foreign key constraint (`{database}`.`{table}`, CONSTRAINT `{key}`)"
                 );
-                return Err(SqlError::new(1701, text));
+                return Err(SqlError::new(ER_TRUNCATE_ILLEGAL_FK, text));
             }
             let new_id = executor.next_table_id(txn)?;
             let mut empty = table.clone();
@@ -490,7 +491,7 @@ impl<'a> DdlExecutor<'a> {
         if table.database != to.database && table.view.is_some() {
             let (from, to) = (&table.database, &to.database);
             let text = format!("Changing schema from '{from}' to '{to}' is not allowed.");
-            return Err(SqlError::new(1450, text));
+            return Err(SqlError::new(ER_FORBID_SCHEMA_CHANGE, text));
         }
         txn.delete(definition_key(table))?;
         if let Some(stored) = table.temporary.clone() {
@@ -556,7 +557,7 @@ fn referenced_table_error(parent: &str, child: &TableDef, key: &ForeignKey) -> S
         "Cannot drop table '{parent}' referenced by a foreign key constraint '{}' on table '{}'.",
         key.name, child.name
     );
-    SqlError::new(3730, text)
+    SqlError::new(ER_FK_CANNOT_DROP_PARENT, text)
 }
 
 /// Fails with 3730 if a table in another database references a table in `database`.

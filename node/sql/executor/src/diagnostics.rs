@@ -1,5 +1,6 @@
 //! GET DIAGNOSTICS: reads the conditions that the last statement raised.
 
+use node_error_codes::{ER_DA_INVALID_CONDITION_NUMBER, ER_GET_STACKED_DA_WITHOUT_ACTIVE_HANDLER};
 use node_sql_catalog::context::{SessionState, Warning};
 use node_sql_catalog::plan::{AssignmentTarget, GetDiagnostics};
 use node_sql_parser::ast::DiagnosticItem;
@@ -18,7 +19,10 @@ pub(crate) fn get_diagnostics(
         (false, _) => &session.warnings,
         (true, Some(stacked)) => stacked,
         (true, None) => {
-            return Err(SqlError::new(3004, "GET STACKED DIAGNOSTICS when handler not active"));
+            return Err(SqlError::new(
+                ER_GET_STACKED_DA_WITHOUT_ACTIVE_HANDLER,
+                "GET STACKED DIAGNOSTICS when handler not active",
+            ));
         }
     };
     let number = condition.map(|number| number.text().parse::<usize>().unwrap_or(0));
@@ -26,7 +30,10 @@ pub(crate) fn get_diagnostics(
         Some(number) => {
             let found = number.checked_sub(1).and_then(|position| conditions.get(position));
             if found.is_none() {
-                session.add_condition(WarningLevel::Error, &SqlError::new(1758, "Invalid condition number"));
+                session.add_condition(
+                    WarningLevel::Error,
+                    &SqlError::new(ER_DA_INVALID_CONDITION_NUMBER, "Invalid condition number"),
+                );
                 return Ok(Vec::new());
             }
             found

@@ -14,6 +14,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use node_coordination::table_locks::MetadataLockMode;
+use node_error_codes::{
+    ER_AUTOINC_READ_FAILED, ER_BAD_NULL_ERROR, ER_CHECK_CONSTRAINT_VIOLATED, ER_DUP_ENTRY,
+    ER_NO_PARTITION_FOR_GIVEN_VALUE, ER_NO_REFERENCED_ROW_2, ER_NON_DEFAULT_VALUE_FOR_GENERATED_COLUMN,
+    ER_ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET, ER_ROW_IS_REFERENCED_2, ER_VIEW_CHECK_FAILED,
+    ER_XA_TEMP_TABLE,
+};
 use node_schema_change::check_definition_at_commit;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionState;
@@ -238,7 +244,7 @@ impl<'a> DmlExecutor<'a> {
         if table.temporary.is_some() && self.engine.slot.lock().is_xa_branch {
             let text =
                 "Temporary tables cannot be accessed inside XA transactions when xa_detach_on_prepare=ON";
-            return Err(SqlError::new(4091, text));
+            return Err(SqlError::new(ER_XA_TEMP_TABLE, text));
         }
         if table.temporary.is_none() {
             self.engine.check_not_fenced()?;
@@ -374,7 +380,19 @@ impl<'a> DmlExecutor<'a> {
                 txn.rollback_to(mark);
                 Ok(())
             })?;
-            if !ignore || !matches!(error.code, 1048 | 1062 | 1369 | 1451 | 1452 | 1526 | 1748 | 3819) {
+            if !ignore
+                || !matches!(
+                    error.code,
+                    ER_BAD_NULL_ERROR
+                        | ER_DUP_ENTRY
+                        | ER_VIEW_CHECK_FAILED
+                        | ER_ROW_IS_REFERENCED_2
+                        | ER_NO_REFERENCED_ROW_2
+                        | ER_NO_PARTITION_FOR_GIVEN_VALUE
+                        | ER_ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET
+                        | ER_CHECK_CONSTRAINT_VIOLATED
+                )
+            {
                 return Err(error);
             }
             self.warn(error);
@@ -470,11 +488,14 @@ impl<'a> DmlExecutor<'a> {
         for check in checks {
             let shown = self.is_visible(check, key)?;
             if !shown && *partitions {
-                return Err(SqlError::new(1748, "Found a row not matching the given partition set"));
+                return Err(SqlError::new(
+                    ER_ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET,
+                    "Found a row not matching the given partition set",
+                ));
             }
             if !shown {
                 let text = format!("CHECK OPTION failed '{}.{}'", view.database, view.table);
-                return Err(SqlError::new(1369, text));
+                return Err(SqlError::new(ER_VIEW_CHECK_FAILED, text));
             }
         }
         Ok(())
@@ -541,7 +562,7 @@ fn generated_column_error(table: &TableDef, column: &ColumnDef) -> SqlError {
     let (column, table) = (&column.name, &table.name);
     let text =
         format!("The value specified for generated column '{column}' in table '{table}' is not allowed.");
-    SqlError::new(3105, text)
+    SqlError::new(ER_NON_DEFAULT_VALUE_FOR_GENERATED_COLUMN, text)
 }
 
 /// Returns the value that replaces NULL in a NOT NULL column outside strict mode.
@@ -556,7 +577,7 @@ pub(crate) fn null_replacement(column: &ColumnDef) -> Value {
 
 /// Returns error 1467: the AUTO_INCREMENT range is exhausted.
 fn auto_increment_exhausted_error() -> SqlError {
-    SqlError::new(1467, "Failed to read auto-increment value from storage engine")
+    SqlError::new(ER_AUTOINC_READ_FAILED, "Failed to read auto-increment value from storage engine")
 }
 
 /// Returns whether two rows are stored identically. Zero and negative zero are not.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use node_binlog_store::reference_key;
 use node_coordination::table_locks::MetadataLockMode;
+use node_error_codes::{ER_FK_DEPTH_EXCEEDED, ER_NO_REFERENCED_ROW_2, ER_ROW_IS_REFERENCED_2};
 use node_sql_catalog::catalog::{Catalog, ReferencingForeignKey};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
@@ -60,12 +61,15 @@ pub(crate) fn missing_parent_error(table: &TableDef, key: &ForeignKey) -> SqlErr
         "Cannot add or update a child row: a foreign key constraint fails {}",
         describe_foreign_key(table, key)
     );
-    SqlError::new(1452, text)
+    SqlError::new(ER_NO_REFERENCED_ROW_2, text)
 }
 
 fn row_referenced_error(child: &ReferencingForeignKey) -> SqlError {
     let why = describe_foreign_key(&child.table, child.key());
-    SqlError::new(1451, format!("Cannot delete or update a parent row: a foreign key constraint fails {why}"))
+    SqlError::new(
+        ER_ROW_IS_REFERENCED_2,
+        format!("Cannot delete or update a parent row: a foreign key constraint fails {why}"),
+    )
 }
 
 /// Returns an index that starts with these columns, in this order.
@@ -392,7 +396,7 @@ impl DmlExecutor<'_> {
             }
             if ancestors.len() >= CASCADES_MAX {
                 let text = format!("Foreign key cascade delete/update exceeds max depth of {CASCADES_MAX}.");
-                return Err(SqlError::new(3008, text));
+                return Err(SqlError::new(ER_FK_DEPTH_EXCEEDED, text));
             }
             self.lock_table_definition(table)?;
             // As in MySQL, cascades are not logged, because a replica repeats them.

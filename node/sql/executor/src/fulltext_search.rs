@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
+use node_error_codes::ER_GET_ERRNO;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::schema::fulltext_search::{CachedRowCount, FulltextSearch};
 use node_sql_parser::ast::FulltextSearchMode;
@@ -244,7 +245,7 @@ impl FulltextSearchExecutor<'_> {
                 return Ok(());
             }
             let text = "Got error 188 'FTS query exceeds result cache limit' from InnoDB";
-            Err(SqlError::new(1030, text))
+            Err(SqlError::new(ER_GET_ERRNO, text))
         })?;
         Ok((position, rows))
     }

@@ -1,5 +1,6 @@
 //! InnoDB's limits on tables and rows. Borealis could store more, but production would not.
 
+use node_error_codes::{ER_TOO_BIG_ROWSIZE, ER_TOO_MANY_FIELDS, ER_TOO_MANY_KEYS};
 use node_sql_types::charset::Charset;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::ColumnDef;
@@ -43,10 +44,13 @@ impl RowFormat {
 
 pub(crate) fn check_counts(table: &TableDef) -> SqlResult<()> {
     if table.columns.len() > COLUMNS_MAX {
-        return Err(SqlError::new(1117, "Too many columns"));
+        return Err(SqlError::new(ER_TOO_MANY_FIELDS, "Too many columns"));
     }
     if table.indexes.len() > INDEXES_MAX {
-        return Err(SqlError::new(1069, format!("Too many keys specified; max {INDEXES_MAX} keys allowed")));
+        return Err(SqlError::new(
+            ER_TOO_MANY_KEYS,
+            format!("Too many keys specified; max {INDEXES_MAX} keys allowed"),
+        ));
     }
     Ok(())
 }
@@ -115,7 +119,7 @@ fn check_record(
     let text = format!(
         "Row size too large (> {limit}). Changing some columns to TEXT or BLOB{advice} may help. In current row format, BLOB prefix of {prefix} bytes is stored inline."
     );
-    Err(SqlError::new(1118, text))
+    Err(SqlError::new(ER_TOO_BIG_ROWSIZE, text))
 }
 
 /// Returns `None` for UTF-8 and for types without a character set.

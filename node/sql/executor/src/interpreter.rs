@@ -10,6 +10,11 @@ mod signal;
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_SP_BAD_CURSOR_QUERY, ER_SP_CASE_NOT_FOUND, ER_SP_CURSOR_ALREADY_OPEN, ER_SP_CURSOR_NOT_OPEN,
+    ER_SP_FETCH_NO_DATA, ER_SP_NOT_VAR_ARG, ER_SP_RECURSION_LIMIT, ER_SP_WRONG_NO_OF_FETCH_ARGS,
+    ER_STACK_OVERRUN_NEED_MORE,
+};
 use node_sql_catalog::context::{KillSignal, SessionContext, Warning};
 use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, convert_for_variable};
@@ -51,7 +56,7 @@ impl CallStackGuard {
     fn begin(program: &StoredProgram) -> SqlResult<Self> {
         if CALL_STACK.with_borrow(Vec::len) >= CALL_DEPTH_MAX {
             return Err(SqlError::new(
-                1436,
+                ER_STACK_OVERRUN_NEED_MORE,
                 "Thread stack overrun: stored programs call each other too deeply",
             ));
         }
@@ -120,7 +125,7 @@ pub(crate) fn call(
             "Recursive limit {max_depth} (as set by the max_sp_recursion_depth variable) was exceeded for routine {}",
             call.name
         );
-        return Err(SqlError::new(1456, text));
+        return Err(SqlError::new(ER_SP_RECURSION_LIMIT, text));
     }
     let mut locals = Vec::with_capacity(called.program.variables.len());
     let given = |target: &Option<AssignmentTarget>| match target {
@@ -147,7 +152,7 @@ pub(crate) fn call(
                 call.database,
                 call.name
             );
-            return Err(SqlError::new(1414, text));
+            return Err(SqlError::new(ER_SP_NOT_VAR_ARG, text));
         }
         let mut value = Value::Null;
         if parameter.mode != ParameterMode::Out {
@@ -245,7 +250,7 @@ pub(crate) fn run(
 
 /// Returns condition 1329 (no data), which is neither an error nor a warning but can trigger a handler.
 pub(crate) fn no_data_condition() -> SqlError {
-    SqlError::new(1329, "No data - zero rows fetched, selected, or processed")
+    SqlError::new(ER_SP_FETCH_NO_DATA, "No data - zero rows fetched, selected, or processed")
 }
 
 impl<'p> Interpreter<'p, '_> {
@@ -272,8 +277,9 @@ impl<'p> Interpreter<'p, '_> {
             ProgramStatement::Case { selector, arms, otherwise } => {
                 let selected = self.evaluate(selector).and_then(|position| {
                     let arm = position.text().parse::<usize>().ok().and_then(|position| arms.get(position));
-                    arm.or(otherwise.as_ref())
-                        .ok_or_else(|| SqlError::new(1339, "Case not found for CASE statement"))
+                    arm.or(otherwise.as_ref()).ok_or_else(|| {
+                        SqlError::new(ER_SP_CASE_NOT_FOUND, "Case not found for CASE statement")
+                    })
                 });
                 match selected {
                     Ok(steps) => self.run_statements(steps),
@@ -480,7 +486,7 @@ impl<'p> Interpreter<'p, '_> {
     }
 
     fn run_cursor_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<()> {
-        let not_open = || SqlError::new(1326, "Cursor is not open");
+        let not_open = || SqlError::new(ER_SP_CURSOR_NOT_OPEN, "Cursor is not open");
         match step {
             ProgramStatement::Open(cursor) => self.open_cursor(*cursor),
             ProgramStatement::Fetch(cursor, slots) => {
@@ -488,7 +494,10 @@ impl<'p> Interpreter<'p, '_> {
                 let columns = cursor.columns.clone();
                 let row = cursor.rows.next()?.ok_or_else(no_data_condition)?.values;
                 if row.len() != slots.len() {
-                    return Err(SqlError::new(1328, "Incorrect number of FETCH variables"));
+                    return Err(SqlError::new(
+                        ER_SP_WRONG_NO_OF_FETCH_ARGS,
+                        "Incorrect number of FETCH variables",
+                    ));
                 }
                 slots
                     .iter()
@@ -506,12 +515,12 @@ impl<'p> Interpreter<'p, '_> {
 
     fn open_cursor(&mut self, cursor: usize) -> SqlResult<()> {
         if self.cursors[cursor].is_some() {
-            return Err(SqlError::new(1325, "Cursor is already open"));
+            return Err(SqlError::new(ER_SP_CURSOR_ALREADY_OPEN, "Cursor is already open"));
         }
         let program = self.program;
         self.run_with_retry(&program.cursors[cursor], |run, statement| {
             let Statement::Query(query) = statement else {
-                return Err(SqlError::new(1322, "Cursor statement must be a SELECT"));
+                return Err(SqlError::new(ER_SP_BAD_CURSOR_QUERY, "Cursor statement must be a SELECT"));
             };
             let mut work = RowBuffer::default();
             let count = run.runner.read(query, bind_locals(run.locals), &mut |row| work.push(0, &[], row))?;

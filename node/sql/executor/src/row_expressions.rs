@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use node_error_codes::ER_CHECK_CONSTRAINT_VIOLATED;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{BindParameterSource, Query};
 use node_sql_catalog::schema::partitions::any_partition_predicate;
@@ -124,7 +125,10 @@ impl RowExpressions {
             // A NULL result does not violate a CHECK constraint.
             let value = evaluate(query, row)?;
             if !value.is_null() && node_sql_types::numeric_order::parse_leading_double(&value.text()) == 0.0 {
-                return Err(SqlError::new(3819, format!("Check constraint '{name}' is violated.")));
+                return Err(SqlError::new(
+                    ER_CHECK_CONSTRAINT_VIOLATED,
+                    format!("Check constraint '{name}' is violated."),
+                ));
             }
         }
         if let Some((fits, value)) = &self.partition_check

@@ -54,6 +54,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use node_error_codes::ER_LOCK_WAIT_TIMEOUT;
 use node_fault_rules::trace::TraceEvent;
 use node_locks::Mutex;
 use node_schema_change::SessionLocks;
@@ -563,7 +564,7 @@ impl Session {
     /// Handles a statement error. Errors such as 1213 also roll back the transaction.
     fn abort_statement(&mut self, error: SqlError) -> SqlError {
         // A statement that waits for a schema change gets 1205 too, but is retried.
-        let is_timeout = error.code == SqlError::lock_timeout().code && error.retry_reason().is_none();
+        let is_timeout = error.code == ER_LOCK_WAIT_TIMEOUT && error.retry_reason().is_none();
         let rolls_back = error.rolls_back_transaction()
             || is_timeout && self.context.session.lock().variables.is_enabled("innodb_rollback_on_timeout");
         if rolls_back && let Some(branch) = &mut self.transaction.branch {

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use node_error_codes::{ER_CANNOT_USER, ER_NONEXISTING_GRANT};
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
@@ -193,7 +194,7 @@ pub(crate) fn run(
             let as_hex = ctx.session.lock().variables.is_enabled("print_identified_with_as_hex");
             let account = account(who.as_ref(), catalog, ctx).map_err(|_| {
                 let name = who.as_ref().map(AccountName::grantee).unwrap_or_default();
-                SqlError::new(1396, format!("Operation SHOW CREATE USER failed for {name}"))
+                SqlError::new(ER_CANNOT_USER, format!("Operation SHOW CREATE USER failed for {name}"))
             })?;
             let heading = format!("CREATE USER for {}", account.name);
             let sees_hash = MetadataVisibility::for_session(catalog, ctx)?
@@ -294,7 +295,10 @@ fn account(who: Option<&AccountName>, catalog: &dyn Catalog, ctx: &SessionContex
     let found = catalog.accounts()?.get(&who).cloned();
     found.ok_or_else(|| {
         let AccountName { user, host } = who;
-        SqlError::new(1141, format!("There is no such grant defined for user '{user}' on host '{host}'"))
+        SqlError::new(
+            ER_NONEXISTING_GRANT,
+            format!("There is no such grant defined for user '{user}' on host '{host}'"),
+        )
     })
 }
 

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_CANT_UPDATE_USED_TABLE_IN_SF_OR_TRG, ER_SP_NO_RECURSION, ER_SP_NO_RETSET, ER_SP_NORETURNEND,
+    ER_STORED_FUNCTION_PREVENTS_SWITCH_SQL_LOG_BIN,
+};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, StatementPlan};
@@ -85,7 +89,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
             }
             SetItem::Variable { name, .. } if name.eq_ignore_ascii_case("sql_log_bin") => {
                 let text = "Cannot change the sql_log_bin inside a stored function or trigger";
-                Err(SqlError::new(1695, text))
+                Err(SqlError::new(ER_STORED_FUNCTION_PREVENTS_SWITCH_SQL_LOG_BIN, text))
             }
             SetItem::Variable { is_one_shot: true, .. } => Err(SqlError::transaction_in_progress()),
             SetItem::Variable { persists_only: true, .. } => Err(SqlError::unsupported("SET PERSIST_ONLY")),
@@ -146,7 +150,7 @@ pub(crate) fn call_function(
             found.ok_or_else(|| SqlError::does_not_exist("FUNCTION", format!("{database}.{name}")))?;
         if recursion_depth(&found.program) > 0 {
             let text = "Recursive stored functions and triggers are not allowed.";
-            return Err(SqlError::new(1424, text));
+            return Err(SqlError::new(ER_SP_NO_RECURSION, text));
         }
         for (position, value) in values.iter_mut().enumerate() {
             *value = convert_for_variable(
@@ -165,7 +169,7 @@ pub(crate) fn call_function(
             None => None,
         };
         let value = run(&found.program, &mut values, &mut FunctionOrTriggerRunner::new(engine, &view))?;
-        let ended = || SqlError::new(1321, format!("FUNCTION {name} ended without RETURN"));
+        let ended = || SqlError::new(ER_SP_NORETURNEND, format!("FUNCTION {name} ended without RETURN"));
         found.convert_return_value(value.ok_or_else(ended)?, &engine.context)
     });
     called.unwrap_or_else(|| Err(SqlError::internal("a stored function was called outside a statement")))
@@ -174,7 +178,10 @@ pub(crate) fn call_function(
 /// Returns error 1442: the calling statement already uses the table.
 fn table_in_use_error(table: &TableDef) -> SqlError {
     let reason = "in stored function/trigger because it is already used by statement which invoked this stored function/trigger.";
-    SqlError::new(1442, format!("Can't update table '{}' {reason}", table.name))
+    SqlError::new(
+        ER_CANT_UPDATE_USED_TABLE_IN_SF_OR_TRG,
+        format!("Can't update table '{}' {reason}", table.name),
+    )
 }
 
 impl StatementRunner for FunctionOrTriggerRunner<'_> {
@@ -229,7 +236,7 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
             Statement::Do(query) => self.evaluate_expression(query, values).map(drop),
             Statement::Set(items) => items.iter().try_for_each(|item| self.set(item, values)),
             Statement::Query(_) | Statement::Show(_) | Statement::Explain(_) => {
-                Err(SqlError::new(1415, "Not allowed to return a result set from a function"))
+                Err(SqlError::new(ER_SP_NO_RETSET, "Not allowed to return a result set from a function"))
             }
             Statement::Transaction(transaction) => self.savepoint(transaction),
             // Dynamic SQL is allowed in a procedure, but not when a function or trigger calls it.

@@ -1,5 +1,8 @@
 //! The rules for assigning a system variable, which sessions share with stored functions and triggers.
 
+use node_error_codes::{
+    ER_CANT_CHANGE_TX_CHARACTERISTICS, ER_INSIDE_TRANSACTION_PREVENTS_SWITCH_SQL_LOG_BIN,
+};
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_parser::ast::VariableScope;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -31,11 +34,12 @@ impl QueryEngine {
         match name {
             "aurora_mm_session_consistency_level" | "aurora_replica_read_consistency" if in_transaction => {
                 let text = format!("Variable '{name}' cannot be changed while a transaction is open");
-                Err(SqlError::new(1568, text))
+                Err(SqlError::new(ER_CANT_CHANGE_TX_CHARACTERISTICS, text))
             }
-            "sql_log_bin" if in_transaction => {
-                Err(SqlError::new(1694, "Cannot modify @@session.sql_log_bin inside a transaction"))
-            }
+            "sql_log_bin" if in_transaction => Err(SqlError::new(
+                ER_INSIDE_TRANSACTION_PREVENTS_SWITCH_SQL_LOG_BIN,
+                "Cannot modify @@session.sql_log_bin inside a transaction",
+            )),
             "transaction_isolation" | "tx_isolation"
                 if is_serializable() && !self.store.supports_serializable() =>
             {

@@ -6,6 +6,7 @@
 //! until a rebuild has given it a new ID. It stays readable, so that its remaining rows can be saved.
 
 use node_core::dead_ranges::marker_key;
+use node_error_codes::ER_CRASHED_ON_USAGE;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::keys::{index_prefix, prefix_range, table_range};
 use node_store_api::row_store::{KeyRange, ReadMode, StoreTxn};
@@ -58,6 +59,9 @@ impl TableDamage {
     /// Returns error 1194, for a write that depends on the table.
     pub(crate) fn to_error(&self, table: &TableDef) -> SqlError {
         let (name, reason) = (&table.name, self.describe());
-        SqlError::new(1194, format!("Table '{name}' is marked as crashed and should be repaired. {reason}"))
+        SqlError::new(
+            ER_CRASHED_ON_USAGE,
+            format!("Table '{name}' is marked as crashed and should be repaired. {reason}"),
+        )
     }
 }

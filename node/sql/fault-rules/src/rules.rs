@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::{FaultAction, FaultRule};
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,7 @@ impl FaultRuleSet {
                 old.has_expired() || !old.is_active() && old.rule.action != FaultAction::Hang
             });
             let text = format!("There are already {RULES_MAX} fault rules. Run ALTER SYSTEM END SIMULATION");
-            self.rules.remove(unused.ok_or_else(|| SqlError::new(1105, text))?);
+            self.rules.remove(unused.ok_or_else(|| SqlError::new(ER_UNKNOWN_ERROR, text))?);
         }
         let (id, expires_at) = (node_locks::runtime::random_u64(), unix_time() + rule.lifetime);
         self.rules.push(StoredRule { id, rule, creator, expires_at, matches: 0 });

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_locks::{Condvar, Mutex, MutexGuard};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -57,7 +58,7 @@ pub struct Tracer {
 }
 
 fn refused(text: &str) -> SqlError {
-    SqlError::new(1105, text)
+    SqlError::new(ER_UNKNOWN_ERROR, text)
 }
 
 /// Parses the argument of `ALTER SYSTEM TRACE`.

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use node_error_codes::{
+    CR_SERVER_LOST, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_OPTION_PREVENTS_STATEMENT,
+    ER_QUERY_TIMEOUT, ER_READ_ONLY_MODE, ER_UNKNOWN_ERROR,
+};
 use node_locks::Mutex;
 
 const USERS_MAX: usize = 1_000;
@@ -51,7 +55,17 @@ impl UserErrorStats {
             *errors.counts.entry(code).or_default() += 1;
         }
         // These errors call for a retry, unlike a duplicate key or a syntax error.
-        if matches!(code, 1030 | 1105 | 1205 | 1213 | 1290 | 1836 | 2013 | 3024) {
+        if matches!(
+            code,
+            ER_GET_ERRNO
+                | ER_UNKNOWN_ERROR
+                | ER_LOCK_WAIT_TIMEOUT
+                | ER_LOCK_DEADLOCK
+                | ER_OPTION_PREVENTS_STATEMENT
+                | ER_READ_ONLY_MODE
+                | CR_SERVER_LOST
+                | ER_QUERY_TIMEOUT
+        ) {
             errors.interrupted_since.get_or_insert_with(Instant::now);
             self.interruptions.fetch_add(1, Ordering::Release);
         }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use node_error_codes::{ER_ILLEGAL_REFERENCE, ER_UNKNOWN_TABLE};
 use node_sql_catalog::plan::{
     BindParameterSource, ExplainTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableReference,
 };
@@ -397,7 +398,7 @@ impl<'a> Binder<'a> {
         self.require_database(&database)?;
         if database == "information_schema" {
             return Err(SqlError::new(
-                1109,
+                ER_UNKNOWN_TABLE,
                 format!("Unknown table '{}' in information_schema", name.name.to_ascii_uppercase()),
             ));
         }
@@ -479,7 +480,7 @@ impl<'a> Binder<'a> {
             && outer_scopes.flat_map(|scope| &scope.all_aliases).any(|alias| alias.eq_ignore_ascii_case(name))
         {
             let text = format!("Reference '{name}' not supported (forward reference in item list)");
-            return Err(SqlError::new(1247, text));
+            return Err(SqlError::new(ER_ILLEGAL_REFERENCE, text));
         }
         Err(SqlError::unknown_column(qualified_name(qualifier, name), column_ref))
     }
@@ -507,7 +508,7 @@ impl<'a> Binder<'a> {
         if at + 1 < self.scopes.len() && self.scopes[at].clause == Clause::SelectList && has_aggregate(&expr)
         {
             let text = format!("Reference '{name}' not supported (reference to group function)");
-            return Err(SqlError::new(1247, text));
+            return Err(SqlError::new(ER_ILLEGAL_REFERENCE, text));
         }
         if self.scopes[at].clause == Clause::Having && find_window_function(&expr).is_some() {
             let reason = "of an expression containing a window function in this context.'";

@@ -19,6 +19,7 @@ pub(crate) mod views;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use node_error_codes::ER_NO_SUCH_TABLE;
 use node_sql_catalog::plan::{CreateTableSelect, Ddl, TableReference};
 use node_sql_catalog::schema::indexes::{
     build_index_def, check_key_lengths, check_key_part, column_ordinal, longest_prefix, non_redundant_indexes,
@@ -101,7 +102,7 @@ impl Binder<'_> {
         let Err(error) = planned else { return planned };
         // "Table already exists" takes precedence over errors in the definition.
         let found = self.ctx.catalog.table(&name.database, &name.table)?;
-        match found.filter(|found| found.temporary.is_some() == temporary && error.code != 1146) {
+        match found.filter(|found| found.temporary.is_some() == temporary && error.code != ER_NO_SUCH_TABLE) {
             None => Err(error),
             Some(_) if !if_not_exists => Err(SqlError::table_exists(&name.table)),
             Some(found) => {

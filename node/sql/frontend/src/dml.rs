@@ -8,6 +8,7 @@ pub(crate) mod upsert;
 
 use std::sync::Arc;
 
+use node_error_codes::ER_UNKNOWN_TABLE;
 use node_sql_catalog::plan::{
     BindParameterSource, Delete, DeleteTarget, Insert, InsertRow, InsertSource, InsertValue, Query,
     Statement, ViewOrPartitionChecks,
@@ -577,7 +578,10 @@ impl Binder<'_> {
             let in_current_database =
                 || only_match(&[self.resolve_database(name.database.as_deref()).ok()?, name.name.clone()]);
             let Some(at) = only_match(&qualifier).or_else(in_current_database) else {
-                return Err(SqlError::new(1109, format!("Unknown table '{}' in MULTI DELETE", name.name)));
+                return Err(SqlError::new(
+                    ER_UNKNOWN_TABLE,
+                    format!("Unknown table '{}' in MULTI DELETE", name.name),
+                ));
             };
             if !targets.contains(&at) {
                 targets.push(at);

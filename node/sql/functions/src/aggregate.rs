@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 
+use node_error_codes::ER_CUT_VALUE_GROUP_CONCAT;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::session::memory_reservation;
 use node_sql_types::error::{SqlError, WarningLevel};
@@ -295,7 +296,7 @@ impl Aggregate for GroupConcat {
         let limit = usize::try_from(limit).unwrap_or(MAX_BUFFERED_BYTES);
         if text.len() > limit || self.truncated {
             text.truncate(std::str::from_utf8(&text).map_or(limit, |text| text.floor_char_boundary(limit)));
-            session.warn(WarningLevel::Warning, 1260, "A row was cut by GROUP_CONCAT()");
+            session.warn(WarningLevel::Warning, ER_CUT_VALUE_GROUP_CONCAT, "A row was cut by GROUP_CONCAT()");
         }
         Ok(text_or_bytes(text))
     }

@@ -3,6 +3,7 @@
 use aes::cipher::generic_array::GenericArray;
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256};
+use node_error_codes::ER_DATA_OUT_OF_RANGE;
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
@@ -39,7 +40,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("random_bytes(whole) blob?, volatile, unsafe", |args, _| {
         let length = args.int(0)?;
         let Some(length) = usize::try_from(length).ok().filter(|length| (1..=1024).contains(length)) else {
-            return Err(SqlError::new(1690, "length value is out of range in 'random_bytes'").into());
+            return Err(SqlError::new(
+                ER_DATA_OUT_OF_RANGE,
+                "length value is out of range in 'random_bytes'",
+            )
+            .into());
         };
         let mut bytes = vec![0; length];
         getrandom::fill(&mut bytes).map_err(SqlError::internal)?;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use node_error_codes::ER_TRUNCATED_WRONG_VALUE;
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
@@ -234,7 +235,11 @@ fn value_or_warn<T>(
         Some(_) => "Truncated incorrect",
         None => "Incorrect",
     };
-    ctx.session.lock().warn(WarningLevel::Warning, 1292, format!("{how} {kind} value: '{text}'"));
+    ctx.session.lock().warn(
+        WarningLevel::Warning,
+        ER_TRUNCATED_WRONG_VALUE,
+        format!("{how} {kind} value: '{text}'"),
+    );
     read.map(|begin| begin.value).ok_or(NullOrError::Null)
 }
 
@@ -644,7 +649,11 @@ fn greatest_or_least_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &Session
         let at =
             integer_part.or_else(|| parse_zero_date(text, AllowedZeroDates::ZEROS)).filter(|_| text != "0");
         if at.is_none() {
-            ctx.session.lock().warn(WarningLevel::Warning, 1292, format!("Incorrect {kind} value: '{text}'"));
+            ctx.session.lock().warn(
+                WarningLevel::Warning,
+                ER_TRUNCATED_WRONG_VALUE,
+                format!("Incorrect {kind} value: '{text}'"),
+            );
         }
         at
     });

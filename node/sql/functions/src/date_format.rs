@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use node_error_codes::ER_WRONG_VALUE_FOR_TYPE;
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::WarningLevel;
 use node_sql_types::locales::{LocaleNames, locale_names};
@@ -377,7 +378,7 @@ fn str_to_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let is_date = |at: &DateTime| at.is_valid() || parse_zero_date(&at.format(0), zeros).is_some();
     let Some(at) = found.filter(|at| kind == "t" && at.day <= 31 || is_date(at)) else {
         let text = format!("Incorrect datetime value: '{text}' for function str_to_date");
-        ctx.session.lock().warn(WarningLevel::Warning, 1411, text);
+        ctx.session.lock().warn(WarningLevel::Warning, ER_WRONG_VALUE_FOR_TYPE, text);
         return Err(NullOrError::Null);
     };
     let (kind, shown) = match &*kind {

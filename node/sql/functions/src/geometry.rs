@@ -1,5 +1,9 @@
 //! Argument handling and errors of the spatial SQL functions. The computations are in `node-sql-geometry`.
 
+use node_error_codes::{
+    ER_DATA_OUT_OF_RANGE, ER_ILLEGAL_VALUE_FOR_TYPE, ER_INCORRECT_TYPE,
+    ER_ONLY_IMPLEMENTED_FOR_SRID_0_AND_4326,
+};
 use node_sql_catalog::context::SessionContext;
 use node_sql_geometry::{
     AxisOrder, Geometry, Merge, Shape, SpatialRelation, apply_set_operation, build_from_parts, convex_hull,
@@ -211,7 +215,11 @@ fn geohash(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         ("max geohash length", (1..=100).contains(&length)),
     ];
     if let Some((name, _)) = checks.iter().find(|(_, is_valid)| !is_valid) {
-        return Err(SqlError::new(1690, format!("{name} value is out of range in 'st_geohash'")).into());
+        return Err(SqlError::new(
+            ER_DATA_OUT_OF_RANGE,
+            format!("{name} value is out of range in 'st_geohash'"),
+        )
+        .into());
     }
     let middle = |(low, high): (f64, f64)| f64::midpoint(low, high);
     let mut hash = String::new();
@@ -235,8 +243,9 @@ fn geohash(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 
 /// Returns the longitude and latitude of the point that is the first argument.
 fn geohash_point(args: &Args<'_>) -> FunctionResult<[f64; 2]> {
-    let wrong_type =
-        || SqlError::new(3064, "Incorrect type for argument point in function st_geohash.").into();
+    let wrong_type = || {
+        SqlError::new(ER_INCORRECT_TYPE, "Incorrect type for argument point in function st_geohash.").into()
+    };
     if !matches!(args.get(0), Cell::Null | Cell::Bytes(_)) {
         return Err(wrong_type());
     }
@@ -245,7 +254,11 @@ fn geohash_point(args: &Args<'_>) -> FunctionResult<[f64; 2]> {
     };
     match srid {
         0 | 4326 => Ok([point.0.x, point.0.y]),
-        _ => Err(SqlError::new(3682, "Function st_geohash is only defined for SRID 0 and SRID 4326.").into()),
+        _ => Err(SqlError::new(
+            ER_ONLY_IMPLEMENTED_FOR_SRID_0_AND_4326,
+            "Function st_geohash is only defined for SRID 0 and SRID 4326.",
+        )
+        .into()),
     }
 }
 
@@ -280,7 +293,8 @@ fn unexpected_type_error(expected: &str, shape: &Shape, args: &Args<'_>) -> SqlE
 }
 
 fn srid(args: &Args<'_>, index: usize) -> FunctionResult<u32> {
-    let out_of_range = || SqlError::new(1690, format!("SRID value is out of range in '{}'", args.name()));
+    let out_of_range =
+        || SqlError::new(ER_DATA_OUT_OF_RANGE, format!("SRID value is out of range in '{}'", args.name()));
     Ok(u32::try_from(args.int(index)?).map_err(|_| out_of_range())?)
 }
 
@@ -300,7 +314,7 @@ fn construct_geometry(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     for at in 0..args.len() {
         let (Cell::Null | Cell::Bytes(_)) = args.get(at) else {
             let text = format!("Illegal non geometric '{}' value found during parsing", args.text(at)?);
-            return Err(SqlError::new(1367, text).into());
+            return Err(SqlError::new(ER_ILLEGAL_VALUE_FOR_TYPE, text).into());
         };
         all.push(geometry_arg(args, at)?.shape);
     }

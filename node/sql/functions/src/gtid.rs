@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use node_api::replication::LogCoordinates;
 use node_binlog::GtidSet;
+use node_error_codes::{ER_GTID_MODE_OFF, ER_MALFORMED_GTID_SET_SPECIFICATION};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::log_position::PositionRequest;
 use node_sql_catalog::replication::ReplicaState;
@@ -31,8 +32,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 
 fn gtid_set(args: &Args<'_>, at: usize) -> FunctionResult<GtidSet> {
     let text = args.text(at)?;
-    Ok(GtidSet::parse(&text)
-        .ok_or_else(|| SqlError::new(1772, format!("Malformed GTID set specification '{text:.200}'.")))?)
+    Ok(GtidSet::parse(&text).ok_or_else(|| {
+        SqlError::new(
+            ER_MALFORMED_GTID_SET_SPECIFICATION,
+            format!("Malformed GTID set specification '{text:.200}'."),
+        )
+    })?)
 }
 
 /// Returns 0 once this instance has the transactions, or 1 after the timeout.
@@ -51,7 +56,7 @@ fn wait_for_set(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
             && replica_state(args, ctx)?.is_none()
         {
             let text = "Cannot use WAIT_FOR_EXECUTED_GTID_SET when GTID_MODE = OFF.";
-            return Err(SqlError::new(3062, text).into());
+            return Err(SqlError::new(ER_GTID_MODE_OFF, text).into());
         }
         if awaited.is_subset(&executed) {
             return Ok(Value::Int(0));

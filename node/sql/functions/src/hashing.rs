@@ -9,6 +9,7 @@ use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use flate2::{Compression, Crc};
 use md5::Md5;
+use node_error_codes::{ER_TOO_BIG_FOR_UNCOMPRESS, ER_ZLIB_Z_DATA_ERROR};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::performance_schema;
 use node_sql_types::error::{SqlError, WarningLevel};
@@ -149,7 +150,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             return Ok(Value::Bytes(Vec::new()));
         }
         let corrupt = || {
-            ctx.session.lock().warn(WarningLevel::Warning, 1259, "ZLIB: Input data corrupted");
+            ctx.session.lock().warn(
+                WarningLevel::Warning,
+                ER_ZLIB_Z_DATA_ERROR,
+                "ZLIB: Input data corrupted",
+            );
             NullOrError::Null
         };
         let length = uncompressed_length(&bytes).ok_or_else(corrupt)?;
@@ -157,7 +162,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             let text = format!(
                 "Uncompressed data size too large; the maximum size is {limit} (probably, length of uncompressed data was corrupted)"
             );
-            ctx.session.lock().warn(WarningLevel::Warning, 1256, text);
+            ctx.session.lock().warn(WarningLevel::Warning, ER_TOO_BIG_FOR_UNCOMPRESS, text);
             return Err(NullOrError::Null);
         }
         // Bound the read, because the data may decompress to more than its declared length.

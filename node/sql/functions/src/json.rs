@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
+use node_error_codes::{ER_INVALID_JSON_TEXT_IN_PARAM, ER_WRONG_PARAMCOUNT_TO_NATIVE_FCT};
 use node_sql_catalog::context::{KillSignal, SessionContext};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEEP, sorted_members};
@@ -246,7 +247,7 @@ pub(super) fn document(args: &Args<'_>, at: usize) -> FunctionResult<Json> {
         let text = format!(
             "Invalid JSON text in argument {argument} to function json: \"{reason}\" at position {position}."
         );
-        SqlError::new(3141, text).into()
+        SqlError::new(ER_INVALID_JSON_TEXT_IN_PARAM, text).into()
     })
 }
 
@@ -276,7 +277,10 @@ fn check_pairs(args: &Args<'_>, first: usize) -> SqlResult<()> {
         return Ok(());
     }
     let name = args.name().to_ascii_uppercase();
-    Err(SqlError::new(1582, format!("Incorrect parameter count in the call to native function '{name}'")))
+    Err(SqlError::new(
+        ER_WRONG_PARAMCOUNT_TO_NATIVE_FCT,
+        format!("Incorrect parameter count in the call to native function '{name}'"),
+    ))
 }
 
 fn json_object(args: &Args<'_>, _: &SessionContext) -> FunctionResult {

@@ -1,5 +1,6 @@
 //! Converts JSON values to SQL types.
 
+use node_error_codes::ER_INVALID_JSON_VALUE_FOR_CAST;
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::json::{Json, JsonNumber};
@@ -87,7 +88,7 @@ fn json_for_column(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     if !is_valid {
         ctx.session.lock().warn(
             WarningLevel::Warning,
-            3156,
+            ER_INVALID_JSON_VALUE_FOR_CAST,
             format!("Invalid JSON value for CAST to {kind}"),
         );
     }

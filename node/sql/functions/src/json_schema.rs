@@ -6,6 +6,7 @@ use std::fmt::Write;
 use boon::{
     CompileError, Compiler, Draft, ErrorKind, Format, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
+use node_error_codes::{ER_INVALID_JSON_TYPE, ER_WRONG_ARGUMENTS};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber};
 use serde_json::Value as Document;
@@ -104,7 +105,7 @@ fn validate(args: &Args<'_>, name: &str) -> FunctionResult<Option<Violation>> {
     let mut schema = document(args, 0)?;
     if !matches!(schema, Json::Object(_)) {
         let text = format!("Invalid JSON type in argument 1 to function {name}; an object is required.");
-        return Err(SqlError::new(3853, text).into());
+        return Err(SqlError::new(ER_INVALID_JSON_TYPE, text).into());
     }
     let instance = to_document(&document(args, 1)?);
     resolve_backtracking_patterns(&mut schema, &instance)?;
@@ -130,7 +131,7 @@ fn resolve_backtracking_patterns(schema: &mut Json, instance: &Document) -> SqlR
                 if name == "pattern" && BACKTRACKING_SYNTAX.iter().any(|it| pattern.contains(it)) =>
             {
                 let listed = list_matches(pattern, instance).map_err(|error| {
-                    SqlError::new(1210, format!("Incorrect pattern in a JSON Schema: {error}"))
+                    SqlError::new(ER_WRONG_ARGUMENTS, format!("Incorrect pattern in a JSON Schema: {error}"))
                 });
                 listed.map(|listed| *pattern = listed)
             }
@@ -175,7 +176,10 @@ fn compile(schema: &Json, function: &str) -> SqlResult<(Schemas, SchemaIndex)> {
         }
         other => {
             let reason = format!("{other:#}").replace(SCHEMA_URL, "").replace('\n', " ");
-            SqlError::new(1210, format!("Incorrect arguments to {function}: the schema is invalid: {reason}"))
+            SqlError::new(
+                ER_WRONG_ARGUMENTS,
+                format!("Incorrect arguments to {function}: the schema is invalid: {reason}"),
+            )
         }
     };
     compiler.add_resource(SCHEMA_URL, schema).map_err(to_sql_error)?;

@@ -2,6 +2,10 @@
 
 use std::iter::repeat_n;
 
+use node_error_codes::{
+    ER_DATA_TOO_LONG, ER_INVALID_JSON_TEXT_IN_PARAM, ER_TRUNCATED_WRONG_VALUE, ER_WARN_DATA_OUT_OF_RANGE,
+    WARN_DATA_TRUNCATED,
+};
 use node_sql_catalog::context::{KillSignal, SessionContext};
 use node_sql_parser::ast::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -76,7 +80,9 @@ fn column_value(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json
 /// Maps a conversion error to the error that MySQL reports for JSON_TABLE.
 fn map_conversion_error(error: SqlError, name: &str) -> SqlError {
     match error.code {
-        1264 | 1265 | 1292 | 1406 => SqlError::jt_value_out_of_range(name),
+        ER_WARN_DATA_OUT_OF_RANGE | WARN_DATA_TRUNCATED | ER_TRUNCATED_WRONG_VALUE | ER_DATA_TOO_LONG => {
+            SqlError::jt_value_out_of_range(name)
+        }
         _ => error,
     }
 }
@@ -105,7 +111,7 @@ fn apply_on_empty_or_error(
             let value = Json::parse(text).map_err(|_| {
                 let reason = "\"Invalid value.\" at position 0.";
                 SqlError::new(
-                    3141,
+                    ER_INVALID_JSON_TEXT_IN_PARAM,
                     format!("Invalid JSON text in argument 1 to function JSON_TABLE: {reason}"),
                 )
             })?;

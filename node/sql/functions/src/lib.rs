@@ -41,6 +41,7 @@ use std::collections::{HashMap, HashSet};
 use std::ffi::c_int;
 use std::sync::OnceLock;
 
+use node_error_codes::ER_TRUNCATED_WRONG_VALUE;
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::{SqlResult, WarningLevel};
 use rusqlite::Connection;
@@ -65,7 +66,7 @@ pub use zero_copy_results::{MIN_SHARED_BYTES, set_large_result};
 fn warn_truncated(ctx: &SessionContext, kind: &str, value: &str) {
     ctx.session.lock().warn(
         WarningLevel::Warning,
-        1292,
+        ER_TRUNCATED_WRONG_VALUE,
         format!("Truncated incorrect {kind} value: '{value}'"),
     );
 }

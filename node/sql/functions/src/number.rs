@@ -1,5 +1,6 @@
 //! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
+use node_error_codes::{ER_DIVISION_BY_ZERO, ER_INVALID_ARGUMENT_FOR_LOGARITHM, ER_WARN_DATA_OUT_OF_RANGE};
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::{SqlError, WarningLevel};
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double, parse_leading_number};
@@ -397,7 +398,11 @@ fn logarithm(
     if x > 0.0 {
         return Ok(function(x));
     }
-    ctx.session.lock().warn(WarningLevel::Warning, 3020, "Invalid argument for logarithm");
+    ctx.session.lock().warn(
+        WarningLevel::Warning,
+        ER_INVALID_ARGUMENT_FOR_LOGARITHM,
+        "Invalid argument for logarithm",
+    );
     Err(NullOrError::Null)
 }
 
@@ -415,7 +420,7 @@ fn shift(args: &Args<'_>, by: fn(u64, u32) -> Option<u64>) -> FunctionResult {
 fn division_by_zero(ctx: &SessionContext) -> NullOrError {
     let mut session = ctx.session.lock();
     if session.variables.sql_mode().contains(SqlMode::ERROR_FOR_DIVISION_BY_ZERO) {
-        session.warn(WarningLevel::Warning, 1365, "Division by 0");
+        session.warn(WarningLevel::Warning, ER_DIVISION_BY_ZERO, "Division by 0");
     }
     NullOrError::Null
 }
@@ -642,7 +647,7 @@ fn cast_decimal(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 fn warn_out_of_range(ctx: &SessionContext) {
     let text = "Out of range value for column '(null)' at row 1";
-    ctx.session.lock().warn(WarningLevel::Warning, 1264, text);
+    ctx.session.lock().warn(WarningLevel::Warning, ER_WARN_DATA_OUT_OF_RANGE, text);
 }
 
 /// `unsigned_math(operator, a, b)`: integer arithmetic where one operand, and therefore the result, is

@@ -6,6 +6,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use fancy_regex::{Captures, CompileError, Error, ParseError, Regex, RegexBuilder};
+use node_error_codes::{
+    ER_REGEXP_BAD_ESCAPE_SEQUENCE, ER_REGEXP_BAD_INTERVAL, ER_REGEXP_ILLEGAL_ARGUMENT,
+    ER_REGEXP_INTERNAL_ERROR, ER_REGEXP_INVALID_BACK_REF, ER_REGEXP_INVALID_CAPTURE_GROUP_NAME,
+    ER_REGEXP_LOOK_BEHIND_LIMIT, ER_REGEXP_MISMATCHED_PAREN, ER_REGEXP_STACK_OVERFLOW, ER_WRONG_ARGUMENTS,
+};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::session::memory_reservation;
 use node_sql_types::error::SqlError;
@@ -105,32 +110,44 @@ fn map_regex_error(error: &Error, pattern: &str) -> SqlError {
         Error::ParseError(at, ParseError::GeneralParseError(_))
             if pattern.get(*at..).is_some_and(|p| p.starts_with(')')) =>
         {
-            (3691, "Mismatched parenthesis in regular expression.")
+            (ER_REGEXP_MISMATCHED_PAREN, "Mismatched parenthesis in regular expression.")
         }
         Error::ParseError(at, ParseError::TargetNotRepeatable | ParseError::GeneralParseError(_)) => {
             return SqlError::regexp_rule_syntax(at + 1);
         }
         Error::ParseError(_, error) => match error {
-            ParseError::UnclosedOpenParen => (3691, "Mismatched parenthesis in regular expression."),
-            ParseError::InvalidRepeat => (3692, "Incorrect description of a {min,max} interval."),
-            ParseError::InvalidBackref => (3694, "Invalid back-reference in regular expression."),
-            ParseError::InvalidGroupName | ParseError::InvalidGroupNameBackref(_) => {
-                (3887, "A capture group has an invalid name.")
+            ParseError::UnclosedOpenParen => {
+                (ER_REGEXP_MISMATCHED_PAREN, "Mismatched parenthesis in regular expression.")
             }
-            ParseError::RecursionExceeded => (3687, "Internal error in the regular expression library."),
-            _ => (3689, "Unrecognized escape sequence in regular expression."),
+            ParseError::InvalidRepeat => {
+                (ER_REGEXP_BAD_INTERVAL, "Incorrect description of a {min,max} interval.")
+            }
+            ParseError::InvalidBackref => {
+                (ER_REGEXP_INVALID_BACK_REF, "Invalid back-reference in regular expression.")
+            }
+            ParseError::InvalidGroupName | ParseError::InvalidGroupNameBackref(_) => {
+                (ER_REGEXP_INVALID_CAPTURE_GROUP_NAME, "A capture group has an invalid name.")
+            }
+            ParseError::RecursionExceeded => {
+                (ER_REGEXP_INTERNAL_ERROR, "Internal error in the regular expression library.")
+            }
+            _ => (ER_REGEXP_BAD_ESCAPE_SEQUENCE, "Unrecognized escape sequence in regular expression."),
         },
         Error::CompileError(error) => match &**error {
-            CompileError::InvalidBackref(_) => (3694, "Invalid back-reference in regular expression."),
-            CompileError::LookBehindNotConst | CompileError::VariableLookBehindRequiresFeature => {
-                (3695, "The look-behind assertion exceeds the limit in regular expression.")
+            CompileError::InvalidBackref(_) => {
+                (ER_REGEXP_INVALID_BACK_REF, "Invalid back-reference in regular expression.")
             }
-            CompileError::InnerError(error) if error.size_limit().is_some() => {
-                (3698, "The regular expression pattern exceeds limits on size or complexity.")
-            }
-            _ => (3685, "Illegal argument to a regular expression."),
+            CompileError::LookBehindNotConst | CompileError::VariableLookBehindRequiresFeature => (
+                ER_REGEXP_LOOK_BEHIND_LIMIT,
+                "The look-behind assertion exceeds the limit in regular expression.",
+            ),
+            CompileError::InnerError(error) if error.size_limit().is_some() => (
+                ER_REGEXP_STACK_OVERFLOW,
+                "The regular expression pattern exceeds limits on size or complexity.",
+            ),
+            _ => (ER_REGEXP_ILLEGAL_ARGUMENT, "Illegal argument to a regular expression."),
         },
-        _ => (3687, "Internal error in the regular expression library."),
+        _ => (ER_REGEXP_INTERNAL_ERROR, "Internal error in the regular expression library."),
     };
     SqlError::new(code, text)
 }
@@ -183,7 +200,7 @@ fn regexp_instr(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let return_option = if args.len() > 5 { args.int(5)? } else { 0 };
     if !matches!(return_option, 0 | 1) {
         let text = "Incorrect arguments to regexp_instr: return_option must be 1 or 0.";
-        return Err(SqlError::new(1210, text).into());
+        return Err(SqlError::new(ER_WRONG_ARGUMENTS, text).into());
     }
     let position =
         |(begin, end)| text[..if return_option == 1 { end } else { begin }].chars().count() as i64 + 1;

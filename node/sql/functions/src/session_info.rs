@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use node_error_codes::{ER_TRUNCATED_WRONG_VALUE_FOR_FIELD, ER_WRONG_ARGUMENTS};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::log_position::is_position_variable;
 use node_sql_catalog::session::user_variable_type::UserVariableType;
@@ -169,7 +170,8 @@ fn utf8mb3_text(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let bytes: Vec<String> = invalid.bytes().map(|byte| format!("\\x{byte:02X}")).collect();
     let message =
         format!("Incorrect string value: '{}' for column '{}' at row 1", bytes.concat(), args.text(1)?);
-    let (error, mut session) = (SqlError::new(1366, message), ctx.session.lock());
+    let (error, mut session) =
+        (SqlError::new(ER_TRUNCATED_WRONG_VALUE_FOR_FIELD, message), ctx.session.lock());
     if session.statement.strict_dml {
         return Err(error.into());
     }
@@ -262,7 +264,7 @@ fn next_random(state: &mut (u32, u32)) -> Value {
 /// SLEEP(seconds): waits until the time has elapsed or the statement is killed.
 fn sleep(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let Some(seconds) = args.get(0).double().filter(|s| *s >= 0.0) else {
-        return Err(SqlError::new(1210, "Incorrect arguments to sleep.").into());
+        return Err(SqlError::new(ER_WRONG_ARGUMENTS, "Incorrect arguments to sleep.").into());
     };
     let killed = ctx.session.lock().kill.clone();
     let length = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);

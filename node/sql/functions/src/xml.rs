@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::parse_leading_double;
@@ -165,7 +166,8 @@ impl<'p> XPathEvaluator<'_, 'p> {
         (!is_word || leading_xml_name(self.rest.trim_start()) == Some(operator)) && self.consume(operator)
     }
     fn syntax_error<T>(&self) -> FunctionResult<T> {
-        Err(SqlError::new(1105, format!("XPATH syntax error: '{}'", self.rest.trim_start())).into())
+        Err(SqlError::new(ER_UNKNOWN_ERROR, format!("XPATH syntax error: '{}'", self.rest.trim_start()))
+            .into())
     }
     fn expect(&mut self, token: &str) -> FunctionResult<()> {
         if self.consume(token) { Ok(()) } else { self.syntax_error() }

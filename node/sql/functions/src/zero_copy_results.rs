@@ -12,6 +12,7 @@ use std::ffi::c_void;
 use std::sync::{Arc, Weak};
 
 use libsqlite3_sys as ffi;
+use node_error_codes::ER_CAPACITY_EXCEEDED;
 use node_sql_catalog::session::memory_reservation;
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -47,7 +48,7 @@ fn shared_buffer(string: &[u8]) -> SqlResult<Arc<SharedBuffer>> {
             let text = format!(
                 "Memory capacity of {limit} bytes for the large values of one statement exceeded. Use fewer or smaller values"
             );
-            return Err(SqlError::new(3170, text));
+            return Err(SqlError::new(ER_CAPACITY_EXCEEDED, text));
         }
         // Divide by four, because `reserve_memory` reserves space for four copies of a value.
         memory_reservation::reserve_memory(held / 4)?;

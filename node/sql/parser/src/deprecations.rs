@@ -1,5 +1,9 @@
 //! MySQL's warnings about deprecated syntax, detected from a statement's tokens.
 
+use node_error_codes::{
+    ER_DEPRECATED_NATIONAL, ER_DEPRECATED_UTF8_ALIAS, ER_WARN_DEPRECATED_SYNTAX,
+    ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT, ER_WARN_DEPRECATED_UTF8MB3_COLLATION,
+};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::SqlError;
 use node_sql_types::sql_mode::SqlMode;
@@ -56,7 +60,7 @@ pub(crate) fn deprecation_warnings(text: &str, mode: SqlMode, tokens: &[Token]) 
             }
             TokenKind::Op("!") => text.warn_use_instead("'!'", "NOT"),
             TokenKind::UserVar(_) if text.is_op(index + 1, ":=") && sets != Some(depth) => {
-                text.warn(1287, "Setting user variables within expressions is deprecated and will be removed in a future release. Consider alternatives: 'SET variable=expression, ...', or 'SELECT expression(s) INTO variables(s)'.");
+                text.warn(ER_WARN_DEPRECATED_SYNTAX, "Setting user variables within expressions is deprecated and will be removed in a future release. Consider alternatives: 'SET variable=expression, ...', or 'SELECT expression(s) INTO variables(s)'.");
             }
             TokenKind::Introducer(name) if text.text[token.start..].starts_with('_') => {
                 text.check_charset(name)
@@ -97,7 +101,10 @@ impl DeprecationScanner<'_> {
         self.warnings.push(SqlError::new(code, text));
     }
     fn warn_use_instead(&mut self, construct: &str, replacement: &str) {
-        self.warn(1287, &format!("{construct} {DEPRECATION_NOTICE}. Please use {replacement} instead"));
+        self.warn(
+            ER_WARN_DEPRECATED_SYNTAX,
+            &format!("{construct} {DEPRECATION_NOTICE}. Please use {replacement} instead"),
+        );
     }
     /// Warns about commands such as `SHOW SLAVE HOSTS`, `STOP REPLICA` and `SHOW PROFILES`.
     fn check_command(&mut self) {
@@ -117,7 +124,7 @@ impl DeprecationScanner<'_> {
         }
     }
     fn warn_national_charset(&mut self) {
-        self.warn(3720, "NATIONAL/NCHAR/NVARCHAR implies the character set UTF8MB3, which will be replaced by UTF8MB4 in a future release. Please consider using CHAR(x) CHARACTER SET UTF8MB4 in order to be unambiguous.");
+        self.warn(ER_DEPRECATED_NATIONAL, "NATIONAL/NCHAR/NVARCHAR implies the character set UTF8MB3, which will be replaced by UTF8MB4 in a future release. Please consider using CHAR(x) CHARACTER SET UTF8MB4 in order to be unambiguous.");
     }
 
     /// Warns if the name is a deprecated character set or collation.
@@ -143,7 +150,7 @@ impl DeprecationScanner<'_> {
 
     fn check_charset(&mut self, name: &str) {
         if name.eq_ignore_ascii_case("utf8") {
-            self.warn(3719, "'utf8' is currently an alias for the character set UTF8MB3, but will be an alias for UTF8MB4 in a future release. Please consider using UTF8MB4 in order to be unambiguous.");
+            self.warn(ER_DEPRECATED_UTF8_ALIAS, "'utf8' is currently an alias for the character set UTF8MB3, but will be an alias for UTF8MB4 in a future release. Please consider using UTF8MB4 in order to be unambiguous.");
         } else if name.eq_ignore_ascii_case("utf8mb3") {
             self.warn_use_instead("'utf8mb3'", "utf8mb4");
         }
@@ -156,7 +163,7 @@ impl DeprecationScanner<'_> {
                 "'{}' is a collation of the deprecated character set UTF8MB3. Please consider using UTF8MB4 with an appropriate collation instead.",
                 info.name
             );
-            self.warn(3778, &text);
+            self.warn(ER_WARN_DEPRECATED_UTF8MB3_COLLATION, &text);
         }
     }
 
@@ -186,11 +193,14 @@ impl DeprecationScanner<'_> {
                 "an alias (INSERT INTO ... VALUES (...) AS alias) and replace VALUES(col) in the ON DUPLICATE KEY UPDATE clause with alias.col",
             );
         } else if called && self.is_any_word(index, &["FOUND_ROWS"]) {
-            self.warn(1287, "FOUND_ROWS() is deprecated and will be removed in a future release. Consider using COUNT(*) instead.");
+            self.warn(ER_WARN_DEPRECATED_SYNTAX, "FOUND_ROWS() is deprecated and will be removed in a future release. Consider using COUNT(*) instead.");
         } else if self.is_any_word(index, &["SQL_CALC_FOUND_ROWS"]) {
-            self.warn(1287, "SQL_CALC_FOUND_ROWS is deprecated and will be removed in a future release. Consider using two separate queries instead.");
+            self.warn(ER_WARN_DEPRECATED_SYNTAX, "SQL_CALC_FOUND_ROWS is deprecated and will be removed in a future release. Consider using two separate queries instead.");
         } else if self.is_any_word(index, &["SQL_NO_CACHE"]) {
-            self.warn(1681, "'SQL_NO_CACHE' is deprecated and will be removed in a future release.");
+            self.warn(
+                ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT,
+                "'SQL_NO_CACHE' is deprecated and will be removed in a future release.",
+            );
         }
     }
 
@@ -210,19 +220,22 @@ impl DeprecationScanner<'_> {
             next += 1;
         }
         if zerofill {
-            self.warn(1681, "The ZEROFILL attribute is deprecated and will be removed in a future release. Use the LPAD function to zero-pad numbers, or store the formatted numbers in a CHAR column.");
+            self.warn(ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT, "The ZEROFILL attribute is deprecated and will be removed in a future release. Use the LPAD function to zero-pad numbers, or store the formatted numbers in a CHAR column.");
         }
         if self.is_any_word(index, INTEGER_TYPES) {
             if open {
-                self.warn(1681, &format!("Integer display width {DEPRECATION_NOTICE}."));
+                self.warn(
+                    ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT,
+                    &format!("Integer display width {DEPRECATION_NOTICE}."),
+                );
             }
             return;
         }
         if scaled && self.is_any_word(index, FLOAT_TYPES) {
-            self.warn(1681, "Specifying number of digits for floating point data types is deprecated and will be removed in a future release.");
+            self.warn(ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT, "Specifying number of digits for floating point data types is deprecated and will be removed in a future release.");
         }
         if unsigned {
-            self.warn(1681, "UNSIGNED for decimal and floating point data types is deprecated and support for it will be removed in a future release.");
+            self.warn(ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT, "UNSIGNED for decimal and floating point data types is deprecated and support for it will be removed in a future release.");
         }
     }
 

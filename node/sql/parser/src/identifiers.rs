@@ -1,5 +1,6 @@
 //! Validation and comparison of identifiers.
 
+use node_error_codes::ER_TOO_LONG_IDENT;
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// Rejects an identifier that is too long, is empty or ends in a space. `make_error` builds the error for the
@@ -36,7 +37,7 @@ pub fn contains_ignore_case(name: &str, names: &[impl AsRef<str>]) -> bool {
 /// Fails with error 1059 if an identifier is longer than 64 characters.
 pub fn check_identifier_length(name: &str) -> SqlResult<()> {
     match name.chars().count() > 64 {
-        true => Err(SqlError::new(1059, format!("Identifier name '{name}' is too long"))),
+        true => Err(SqlError::new(ER_TOO_LONG_IDENT, format!("Identifier name '{name}' is too long"))),
         false => Ok(()),
     }
 }

@@ -1,12 +1,13 @@
 //! Validation of date and time literals.
 
+use node_error_codes::ER_WRONG_VALUE;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{self, AllowedZeroDates};
 use node_sql_types::types::ColumnType;
 
 /// Validates the text of a DATE, TIME or TIMESTAMP literal, and returns it in canonical form.
 pub fn canonical_temporal_literal(ty: &ColumnType, text: &str, zeros: AllowedZeroDates) -> SqlResult<String> {
-    let invalid = |kind: &str| SqlError::new(1525, format!("Incorrect {kind} value: '{text}'"));
+    let invalid = |kind: &str| SqlError::new(ER_WRONG_VALUE, format!("Incorrect {kind} value: '{text}'"));
     let date = |kind: &str| {
         let parsed = temporal::parse_datetime(text).or_else(|| temporal::parse_zero_date(text, zeros));
         parsed.ok_or_else(|| invalid(kind))

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use node_binlog::LogFile;
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::row_store::{Key, LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{
@@ -164,7 +165,7 @@ impl BinaryLog {
 fn require_unchanged(txn: &mut dyn StoreTxn, switch: LogSwitch) -> SqlResult<()> {
     match LogSwitch::check(txn)? == switch {
         true => Ok(()),
-        false => Err(SqlError::new(1105, "Another instance has turned the binary log on or off")),
+        false => Err(SqlError::new(ER_UNKNOWN_ERROR, "Another instance has turned the binary log on or off")),
     }
 }
 

@@ -3,6 +3,7 @@
 use node_binlog::{
     DumpStart, EventWriter, FIRST_POSITION, Gtid, GtidSet, LogFile, StoredEvent, parse_file_name,
 };
+use node_error_codes::ER_SOURCE_FATAL_ERROR_READING_BINLOG;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::log_rows::{Index, corrupt_row};
 use node_store_api::outbox::{Body, Page, Record, decompress};
@@ -16,7 +17,7 @@ type Sink<'a> = &'a mut dyn FnMut(&[u8]) -> SqlResult<()>;
 
 /// Clients recognize these errors by MySQL's words.
 fn fatal(message: impl Into<String>) -> SqlError {
-    SqlError::new(1236, message)
+    SqlError::new(ER_SOURCE_FATAL_ERROR_READING_BINLOG, message)
 }
 
 fn missing_file() -> SqlError {

@@ -1,6 +1,7 @@
 //! Table map events, and the row images whose layout they describe.
 
 use bytes::BufMut;
+use node_error_codes::ER_DATA_TOO_LONG;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
@@ -207,7 +208,7 @@ pub fn put_row_image<'a>(
                  Change the column to a larger TEXT type",
                 bytes.len()
             );
-            return Err(SqlError::new(1406, text));
+            return Err(SqlError::new(ER_DATA_TOO_LONG, text));
         }
         let padding =
             bytes.iter().rev().take_while(|byte| **byte == 0 && matches!(ty, ColumnType::Binary(_))).count();

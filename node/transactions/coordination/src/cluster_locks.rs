@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use node_core::liveness::InstanceHealth;
+use node_error_codes::ER_ERROR_DURING_COMMIT;
 use node_locks::Mutex;
 use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -47,7 +48,6 @@ pub use self::tables::ClusterTableLock;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a change of a lock row is retried after write conflicts.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
-const ER_LOCKS_LOST: u16 = 1180;
 
 /// Identifies an instance process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -99,7 +99,7 @@ pub struct ClusterLocks {
 /// Returns the error for a session whose locks another instance has revoked.
 fn locks_lost() -> SqlError {
     let text = "This session's locks were released because its instance was unreachable. Reconnect and acquire the locks again";
-    SqlError::new(ER_LOCKS_LOST, text)
+    SqlError::new(ER_ERROR_DURING_COMMIT, text)
 }
 
 impl ClusterLocks {

@@ -4,6 +4,7 @@
 //! *pending* row that lists the keys which the change is about to write. The last deletes the pending rows and stores
 //! the new definitions. In between, a rollback can discard those keys and make the tables writable again.
 
+use node_error_codes::ER_TOO_MANY_KEYS;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::ForeignKey;
 use node_store_api::row_store::StoreTxn;
@@ -164,7 +165,7 @@ fn check_index_ids(table: &TableDef) -> SqlResult<()> {
         "Table '{}' has used all of its index IDs. Copy its rows into a table created with CREATE TABLE ... LIKE",
         table.name
     );
-    Err(SqlError::new(1069, text))
+    Err(SqlError::new(ER_TOO_MANY_KEYS, text))
 }
 
 /// Returns the secondary indexes that `table` has and `other` does not.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use node_coordination::table_locks::MetadataLockKey;
+use node_error_codes::ER_CANT_CREATE_TABLE;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::TableName;
 use node_store_api::row_store::{LockWait, ReadMode, StoreError, StoreTxn};
@@ -119,7 +120,10 @@ impl CatalogSession<'_> {
             Some(None) => return Err(SqlError::internal("a catalog row is corrupt")),
         };
         if next >= TABLE_ID_LIMIT {
-            return Err(SqlError::new(1005, "Can't create table: the cluster has used all of its table IDs"));
+            return Err(SqlError::new(
+                ER_CANT_CREATE_TABLE,
+                "Can't create table: the cluster has used all of its table IDs",
+            ));
         }
         txn.put(key, [&(next + 1).to_be_bytes(), suffix].concat().into())?;
         Ok(next)

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use node_core::dead_ranges::marker_key;
 use node_core::liveness::InstanceHealth;
+use node_error_codes::ER_GET_ERRNO;
 use node_sql_types::error::SqlResult;
 use node_store_api::keys::{index_range, key_after, table_range};
 use node_store_api::row_store::{Key, KeyRange, ReadMode, StoreTxn};
@@ -24,8 +25,6 @@ use crate::definitions::remove_table;
 const GC_BATCH_MAX_BYTES: usize = 128 << 10;
 /// A range of this size gets a marker however few keys it has, because a marker frees its files without a compaction.
 const DEAD_RANGE_BYTES_MIN: usize = 2 << 20;
-/// MySQL's error code for a write that the storage nodes refuse.
-const ER_GET_ERRNO: u16 = 1030;
 
 /// Queues the keys of a table, or of one of its indexes, for [`CatalogSession::collect_garbage`].
 pub(crate) fn queue_for_deletion(txn: &mut dyn StoreTxn, keys: &KeysPendingDeletion) -> SqlResult<()> {

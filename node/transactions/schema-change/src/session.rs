@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use node_coordination::CoordinationState;
 use node_coordination::table_locks::{DefinitionWaitGuard, MetadataLockKey};
+use node_error_codes::ER_LOCK_DEADLOCK;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::keys::{ROW_INDEX, index_range, key_after};
 use node_store_api::row_store::{Key, KeyRange, LockWait, ReadMode, RowStore, StoreTxn, TxnOptions};
@@ -14,7 +15,6 @@ use crate::ChangeClaim;
 
 /// Maximum number of retries of a transaction after a conflict.
 const RETRIES_MAX: u32 = 20;
-const ER_LOCK_DEADLOCK: u16 = 1213;
 /// Target size of a batch of rows.
 const BATCH_BYTES: usize = 4 << 20;
 /// The first batch is small, because the size of the rows is not known yet.

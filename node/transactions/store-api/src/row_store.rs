@@ -10,6 +10,9 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use node_binlog::{Change, Origin};
+use node_error_codes::{
+    ER_CAPACITY_EXCEEDED, ER_RECORD_FILE_FULL, ER_TOO_BIG_ROWSIZE, ER_TOO_LONG_KEY, ER_TRANS_CACHE_FULL,
+};
 use node_sql_types::error::SqlError;
 use node_sql_types::isolation::IsolationLevel;
 
@@ -667,26 +670,27 @@ impl From<StoreError> for SqlError {
             StoreError::ReadOnly => Self::read_only_server(),
             StoreError::Killed => Self::interrupted(),
             StoreError::TooLarge { limit } => Self::new(
-                1197,
+                ER_TRANS_CACHE_FULL,
                 format!(
                     "Multi-statement transaction required more than 'borealis_max_transaction_bytes' ({limit}) bytes of storage; increase this variable and try again"
                 ),
             ),
-            StoreError::KeyTooLong { limit } => {
-                Self::new(1071, format!("Specified key was too long; max key length is {limit} bytes"))
-            }
+            StoreError::KeyTooLong { limit } => Self::new(
+                ER_TOO_LONG_KEY,
+                format!("Specified key was too long; max key length is {limit} bytes"),
+            ),
             StoreError::RowTooLarge { limit } => Self::new(
-                1118,
+                ER_TOO_BIG_ROWSIZE,
                 format!("Row size too large. The maximum row size, counting BLOBs, is {limit}"),
             ),
             StoreError::OutOfMemory { limit } => Self::new(
-                3170,
+                ER_CAPACITY_EXCEEDED,
                 format!(
                     "Memory capacity of {limit} bytes for 'open transactions' exceeded. Commit in smaller parts, or give the instance more memory"
                 ),
             ),
             StoreError::TemporaryTablesFull => Self::new(
-                1114,
+                ER_RECORD_FILE_FULL,
                 "The temporary table is full. A read replica keeps a session's temporary tables in memory, up to 'borealis_max_transaction_bytes'; drop some of them, or use the writer",
             ),
             StoreError::Unavailable { reason } => Self::volume_unavailable(&reason),

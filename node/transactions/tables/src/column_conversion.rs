@@ -3,6 +3,9 @@
 use std::borrow::Cow;
 use std::iter::{repeat, repeat_n};
 
+use node_error_codes::{
+    ER_CANT_CREATE_GEOMETRY_OBJECT, ER_INVALID_JSON_TEXT, ER_WARN_INVALID_TIMESTAMP, ER_WRONG_SRID_FOR_COLUMN,
+};
 use node_sql_geometry::{Geometry, geometry_kind};
 use node_sql_types::charset::{Charset, count_fitting_chars, first_unrepresentable, replace_unrepresentable};
 use node_sql_types::collation::Collation;
@@ -452,7 +455,7 @@ impl ColumnConverter<'_> {
             _ if self.strict => SqlError::incorrect_temporal(kind, &value.text(), &column.name, self.row),
             _ if !exists_in_zone => {
                 let text = format!("Invalid TIMESTAMP value in column '{}' at row {}", column.name, self.row);
-                SqlError::new(1299, text)
+                SqlError::new(ER_WARN_INVALID_TIMESTAMP, text)
             }
             true => SqlError::out_of_range(&column.name, self.row),
             false => SqlError::truncated(&column.name, self.row),
@@ -693,13 +696,13 @@ fn convert_json(value: &Value, name: &str) -> SqlResult<Value> {
     if matches!(value, Value::Int(_) | Value::UInt(_) | Value::Double(_)) {
         let why = "not a JSON text, may need CAST";
         let text = format!("Invalid JSON text: \"{why}\" at position 0 in value for column '{name}'.");
-        return Err(SqlError::new(3140, text));
+        return Err(SqlError::new(ER_INVALID_JSON_TEXT, text));
     }
     match Json::parse(&value.text()) {
         Ok(document) => Ok(Value::Text(document.to_string())),
         Err(JsonParseError { reason: why, offset: at }) => {
             let text = format!("Invalid JSON text: \"{why}\" at position {at} in value for column '{name}'.");
-            Err(SqlError::new(3140, text))
+            Err(SqlError::new(ER_INVALID_JSON_TEXT, text))
         }
     }
 }
@@ -713,7 +716,7 @@ fn convert_geometry(value: Value, kind: GeometryKind, srid: Option<u32>, name: &
     let found = found.filter(|found| kind == GeometryKind::Any || geometry_kind(&found.shape) == kind);
     let Some(found) = found else {
         let text = "Cannot get geometry object from data you send to the GEOMETRY field";
-        return Err(SqlError::new(1416, text));
+        return Err(SqlError::new(ER_CANT_CREATE_GEOMETRY_OBJECT, text));
     };
     match srid {
         Some(own) if own != found.srid => {
@@ -721,7 +724,7 @@ fn convert_geometry(value: Value, kind: GeometryKind, srid: Option<u32>, name: &
                 "The SRID of the geometry does not match the SRID of the column '{name}'. The SRID of the geometry is {}, but the SRID of the column is {own}. Consider changing the SRID of the geometry or the SRID property of the column.",
                 found.srid
             );
-            Err(SqlError::new(3643, text))
+            Err(SqlError::new(ER_WRONG_SRID_FOR_COLUMN, text))
         }
         _ => Ok(value),
     }

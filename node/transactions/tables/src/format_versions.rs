@@ -20,6 +20,7 @@
 
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::wire::{InstanceInfo, InstanceRole};
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// The format that every release can read.
@@ -65,7 +66,7 @@ pub fn check_supported(version: u8) -> SqlResult<()> {
     let text = format!(
         "The catalog entry has format version {version}, but this build of borealis-node reads only versions up to {MAX_SUPPORTED}. Run the release that wrote it, or a newer one"
     );
-    Err(SqlError::new(1105, text))
+    Err(SqlError::new(ER_UNKNOWN_ERROR, text))
 }
 
 /// Returns whether all instances can read a catalog format, or `None` if that is not known yet.

@@ -2,6 +2,10 @@
 //!
 //! The index's hidden column holds the JSON array. A row has one index entry for each distinct element.
 
+use node_error_codes::{
+    ER_DATA_TOO_LONG, ER_FUNCTIONAL_INDEX_DATA_IS_TOO_LONG, ER_INVALID_JSON_VALUE_FOR_FUNC_INDEX,
+    ER_WARN_DATA_OUT_OF_RANGE, ER_WARN_DATA_OUT_OF_RANGE_FUNCTIONAL_INDEX, ER_WRONG_MVI_VALUE,
+};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber};
 use node_sql_types::schema::ColumnDef;
@@ -118,7 +122,7 @@ fn convert_element(element: Json, column: &ColumnDef, index: &str) -> SqlResult<
         Json::Array(_) | Json::Object(_) => {
             let text =
                 format!("Cannot store an array or an object in a scalar key part of the index '{index}'.");
-            return Err(SqlError::new(3908, text));
+            return Err(SqlError::new(ER_WRONG_MVI_VALUE, text));
         }
         Json::Bool(value) => Value::from(value),
         Json::String(text) => Value::Text(text),
@@ -134,12 +138,21 @@ fn convert_element(element: Json, column: &ColumnDef, index: &str) -> SqlResult<
         warn: &mut |_, _| {},
     };
     converter.convert(value, column).map_err(|error| match error.code {
-        1264 => SqlError::new(3752, format!("Value is out of range for functional index '{index}' at row 1")),
-        1406 => SqlError::new(3907, format!("Data too long for functional index '{index}'.")),
+        ER_WARN_DATA_OUT_OF_RANGE => SqlError::new(
+            ER_WARN_DATA_OUT_OF_RANGE_FUNCTIONAL_INDEX,
+            format!("Value is out of range for functional index '{index}' at row 1"),
+        ),
+        ER_DATA_TOO_LONG => SqlError::new(
+            ER_FUNCTIONAL_INDEX_DATA_IS_TOO_LONG,
+            format!("Data too long for functional index '{index}'."),
+        ),
         _ => invalid_value_error(index),
     })
 }
 
 fn invalid_value_error(index: &str) -> SqlError {
-    SqlError::new(3903, format!("Invalid JSON value for CAST for functional index '{index}'."))
+    SqlError::new(
+        ER_INVALID_JSON_VALUE_FOR_FUNC_INDEX,
+        format!("Invalid JSON value for CAST for functional index '{index}'."),
+    )
 }

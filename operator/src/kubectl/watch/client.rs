@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use crds::cluster::ClusterMode;
 use mysql::Conn;
 use mysql::prelude::Queryable;
+use node_error_codes::ER_NO_SUCH_TABLE;
 use node_setup::sql::{SqlError, execute};
 
 use super::endpoints::LocalEndpoint;
@@ -39,9 +40,10 @@ pub(crate) struct ClientError {
 impl ClientError {
     /// Describes `error`. `network_message` describes the error if it is not a response from the server.
     fn new(server: &str, error: impl Into<SqlError>, network_message: &str) -> ClientError {
-        const NO_SUCH_TABLE: u16 = 1146;
         let (message, is_missing_table) = match error.into() {
-            SqlError::Server { code, message } => (format!("error {code}: {message}"), code == NO_SUCH_TABLE),
+            SqlError::Server { code, message } => {
+                (format!("error {code}: {message}"), code == ER_NO_SUCH_TABLE)
+            }
             _ => (network_message.to_owned(), false),
         };
         ClientError { server: server.to_owned(), message, is_missing_table }

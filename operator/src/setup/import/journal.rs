@@ -2,6 +2,7 @@
 
 use crds::setup::ImportProgress;
 use mysql::Conn;
+use node_error_codes::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use node_setup::sql::{self, SqlError, execute, query, quote_text};
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +42,7 @@ pub(crate) fn is_complete(progress: &ImportProgress) -> bool {
 /// Returns `None` if no attempt has started to copy.
 pub(crate) fn read(connection: &mut Conn) -> Result<Option<ImportJournal>, SqlError> {
     let mut rows = match query(connection, &format!("SELECT entry FROM {JOURNAL}")) {
-        Err(SqlError::Server { code: 1049 | 1146, .. }) => return Ok(None),
+        Err(SqlError::Server { code: ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE, .. }) => return Ok(None),
         rows => rows?,
     };
     let entry = rows.pop().map(|[json]| serde_json::from_str(&json)).transpose();

@@ -5,14 +5,12 @@
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, Error, MySqlError, Value};
+use node_error_codes::{ER_PARSE_ERROR, ER_UNSUPPORTED_PS};
 
 use super::connection::to_api_error;
 use super::statement::tokens;
 use crate::error::ApiError;
 
-const ER_PARSE_ERROR: u16 = 1064;
-/// The error for a valid statement that cannot be prepared, such as `CREATE PROCEDURE`.
-const ER_UNSUPPORTED_PS: u16 = 1295;
 /// Number of characters after a semicolon that a syntax error must quote to refer to that semicolon.
 const QUOTED_CHARS: usize = 20;
 /// Maximum number of semicolons at which the server is asked whether the first statement ends. If it ends at a

@@ -14,7 +14,7 @@ impl node_mysql::Backend for RejectingBackend {
         None
     }
     fn open(&self, _info: ConnectionInfo) -> Result<Box<dyn Handler>, MysqlError> {
-        Err(MysqlError::new(1045, "28000", "Access denied"))
+        Err(MysqlError::new(1045, "Access denied"))
     }
 }
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node_error_codes::ER_SERVER_SHUTDOWN;
 use node_locks::Mutex;
 use node_mysql::MysqlError;
 
@@ -56,14 +57,14 @@ impl ClientActivity {
         let mut state = self.0.lock();
         if state.is_demoted {
             let text = "This instance has just lost the writer role; try again";
-            return Err(MysqlError::new(1053, "08S01", text));
+            return Err(MysqlError::new(ER_SERVER_SHUTDOWN, text));
         }
         if attributes.iter().any(|(name, _)| name == INTERNAL_ATTRIBUTE) {
             return Ok(None);
         }
         if state.refuses_clients {
             let text = "The cluster is pausing; connect through one of its endpoints to resume it";
-            return Err(MysqlError::new(1053, "08S01", text));
+            return Err(MysqlError::new(ER_SERVER_SHUTDOWN, text));
         }
         state.sessions += 1;
         Ok(Some(ClientSessionGuard(self.clone())))

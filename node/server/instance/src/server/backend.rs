@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use node_error_codes::{
+    ER_ACCOUNT_HAS_BEEN_LOCKED, ER_MUST_CHANGE_PASSWORD_LOGIN,
+    ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK,
+};
 use node_locks::Mutex;
 use node_mysql::{Account, Backend, ConnectionInfo, Handler, MysqlError};
 use node_sql::session::{ResultSink, SessionManager, StatementCompletion};
@@ -92,7 +96,7 @@ fn now_seconds() -> u64 {
 }
 
 pub(super) fn to_mysql_error(error: SqlError) -> MysqlError {
-    MysqlError::new(error.code, &error.sqlstate, error.message)
+    MysqlError::with_sqlstate(error.code, &error.sqlstate, error.message)
 }
 
 impl Backend for SqlBackend {
@@ -106,14 +110,14 @@ impl Backend for SqlBackend {
         let blocked = self.instance.usage.login_lockout_message(&account.name, &account.policy);
         let closed = if let Some(reason) = blocked {
             let text = format!("Access denied for user '{user}'@'{host}'. {reason}");
-            Some(MysqlError::new(3955, "HY000", text))
+            Some(MysqlError::new(ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK, text))
         } else if account.locked {
             let text = format!("Access denied for user '{user}'@'{host}'. Account is locked.");
-            Some(MysqlError::new(3118, "HY000", text))
+            Some(MysqlError::new(ER_ACCOUNT_HAS_BEEN_LOCKED, text))
         } else if account.is_expired(now_seconds()) {
             let text = "Your password has expired. To log in you must change it using a client that supports \
                         expired passwords.";
-            Some(MysqlError::new(1862, "HY000", text))
+            Some(MysqlError::new(ER_MUST_CHANGE_PASSWORD_LOGIN, text))
         } else {
             None
         };

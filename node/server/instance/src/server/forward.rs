@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use node_error_codes::{ER_CON_COUNT_ERROR, ER_CONNECT_TO_FOREIGN_DATA_SOURCE, ER_UNKNOWN_COM_ERROR};
 use node_locks::Mutex;
 use node_mysql::{
     Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PeerConnection, PeerError,
@@ -102,9 +103,10 @@ fn check_not_isolated() -> Result<(), PeerError> {
 fn refused(error: PeerError) -> SqlError {
     match error {
         PeerError::Refused(error) => SqlError::new(error.code, error.message),
-        PeerError::ConnectionLost(error) => {
-            SqlError::new(1429, format!("Unable to connect to foreign data source: the writer: {error}"))
-        }
+        PeerError::ConnectionLost(error) => SqlError::new(
+            ER_CONNECT_TO_FOREIGN_DATA_SOURCE,
+            format!("Unable to connect to foreign data source: the writer: {error}"),
+        ),
     }
 }
 
@@ -228,7 +230,7 @@ impl ForwardedSessionHandler {
         let handler = Self { deputy, interrupt: Arc::default(), kill, idle, open: open.clone() };
         if open.fetch_add(1, Ordering::Relaxed) >= limit {
             let text = "Not enough connections on writer to handle your request";
-            return Err(MysqlError::new(1040, "08004", text));
+            return Err(MysqlError::new(ER_CON_COUNT_ERROR, text));
         }
         Ok(handler)
     }
@@ -241,7 +243,10 @@ impl Drop for ForwardedSessionHandler {
 }
 
 fn unsupported_command<T>() -> Result<T, MysqlError> {
-    Err(MysqlError::new(1047, "08S01", "This connection only accepts requests forwarded by other instances"))
+    Err(MysqlError::new(
+        ER_UNKNOWN_COM_ERROR,
+        "This connection only accepts requests forwarded by other instances",
+    ))
 }
 
 impl Handler for ForwardedSessionHandler {

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node_error_codes::{ER_NEW_ABORTING_CONNECTION, ER_PS_MANY_PARAM, ER_UNKNOWN_STMT_HANDLER};
 use node_mysql::{
     Column, ConnectionInfo, EventWriter, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata,
     ResultWriter, SessionChange, SessionStatus, StatementOutcome,
@@ -302,7 +303,7 @@ impl Handler for SqlHandler {
             let text = format!(
                 "Aborted connection {id} to db: '{database}' user: '{user}' host: '{host}' (init_connect command failed)"
             );
-            MysqlError::new(1184, "08S01", text)
+            MysqlError::new(ER_NEW_ABORTING_CONNECTION, text)
         })
     }
 
@@ -319,7 +320,7 @@ impl Handler for SqlHandler {
         let prepared = self.session.prepare(&sql).inspect_err(|error| self.stats.record_error(error.code));
         let prepared = prepared.map_err(to_mysql_error)?;
         let too_many =
-            |_| MysqlError::new(1390, "HY000", "Prepared statement contains too many placeholders");
+            |_| MysqlError::new(ER_PS_MANY_PARAM, "Prepared statement contains too many placeholders");
         let parameters = u16::try_from(prepared.parameters).map_err(too_many)?;
         let statement = PreparedStatementHandle { handle: prepared.handle, columns: prepared.columns };
         self.statements.insert(id, statement);
@@ -338,7 +339,10 @@ impl Handler for SqlHandler {
         out: &mut dyn ResultWriter,
     ) -> Result<(), MysqlError> {
         let Some(statement) = self.statements.get(&id) else {
-            return Err(MysqlError::new(1243, "HY000", format!("Unknown prepared statement handler ({id})")));
+            return Err(MysqlError::new(
+                ER_UNKNOWN_STMT_HANDLER,
+                format!("Unknown prepared statement handler ({id})"),
+            ));
         };
         let (client, _) = self.session.charsets();
         let values: Vec<Value> =

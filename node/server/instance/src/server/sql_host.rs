@@ -9,6 +9,7 @@ use node_core::ids::{Incarnation, VersionVector, WriterSlot};
 use node_core::liveness::InstanceHealth;
 use node_core::wire::InstanceInfo;
 use node_engine::{Engine, KILL_POLL};
+use node_error_codes::{ER_CONNECT_TO_FOREIGN_DATA_SOURCE, ER_UNKNOWN_ERROR};
 use node_mysql::ConnectionRegistry;
 use node_sql::forward::{WriteForwarder, WriteForwardingEndpoint};
 use node_sql_catalog::context::{KillSignal, ProcessInfo, ReplicaHostStatus, SessionHost};
@@ -132,7 +133,10 @@ impl SessionHost for InstanceSqlHost {
             InjectedFault::Disks(fault) => {
                 let last = self.volume.nodes - 1;
                 if fault.node.is_some_and(|node| node > last as u64) {
-                    return Err(SqlError::new(1105, format!("Disks are numbered from 0 to {last}")));
+                    return Err(SqlError::new(
+                        ER_UNKNOWN_ERROR,
+                        format!("Disks are numbered from 0 to {last}"),
+                    ));
                 }
                 warn!(?fault, "ALTER SYSTEM is simulating a storage node fault on this instance");
                 self.volume.disk_faults.inject(fault.clone());
@@ -242,7 +246,7 @@ impl SessionHost for InstanceSqlHost {
         // cluster's address, and that cluster's writer would accept the connection.
         let writer = self.volume.status().borrow().writer.as_ref().map_or(u64::MAX, |(_, epoch)| epoch.0);
         if (1..writer).contains(&endpoint.writer_term) {
-            return Err(SqlError::new(1429, "There is no writer yet"));
+            return Err(SqlError::new(ER_CONNECT_TO_FOREIGN_DATA_SOURCE, "There is no writer yet"));
         }
         Ok(Box::new(self.forwarding.open(endpoint)?))
     }

@@ -201,7 +201,7 @@ impl Session {
         let waited =
             self.interrupted.changed.wait_timeout_while(flag, Duration::from_secs(20), |flag| !*flag);
         drop(waited.expect("no panic in a test thread"));
-        Err(MysqlError::new(1317, "70100", "Query execution was interrupted"))
+        Err(MysqlError::new(1317, "Query execution was interrupted"))
     }
 
     fn lock(&self) {
@@ -265,14 +265,10 @@ impl Session {
             "half" => {
                 out.columns(&[column("a", ColumnType::MYSQL_TYPE_LONG)])?;
                 out.row(&[Value::Int(1)])?;
-                Err(MysqlError::new(1205, "HY000", "Lock wait timeout exceeded"))
+                Err(MysqlError::new(1205, "Lock wait timeout exceeded"))
             }
             "SET" | "set" | "USE" | "ROLLBACK" => out.ok(&self.outcome()),
-            other => Err(MysqlError::new(
-                1064,
-                "42000",
-                format!("You have an error in your SQL syntax: '{other}'"),
-            )),
+            other => Err(MysqlError::new(1064, format!("You have an error in your SQL syntax: '{other}'"))),
         }
     }
 }
@@ -291,7 +287,7 @@ impl Handler for Session {
     fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<PreparedMetadata<'_>, MysqlError> {
         let sql = String::from_utf8_lossy(sql).into_owned();
         if sql == "nonsense" {
-            return Err(MysqlError::new(1064, "42000", "nonsense"));
+            return Err(MysqlError::new(1064, "nonsense"));
         }
         let parameters = sql.matches('?').count() as u16;
         let columns = match sql.starts_with("call") {
@@ -328,14 +324,14 @@ impl Handler for Session {
         on_column: &mut dyn FnMut(&Column<'_>),
     ) -> Result<(), MysqlError> {
         if table != "t" {
-            return Err(MysqlError::new(1146, "42S02", format!("Table '{table}' doesn't exist")));
+            return Err(MysqlError::new(1146, format!("Table '{table}' doesn't exist")));
         }
         on_column(&column("a", ColumnType::MYSQL_TYPE_LONG));
         Ok(())
     }
     fn init_db(&mut self, database: &str) -> Result<(), MysqlError> {
         if database == "missing" {
-            return Err(MysqlError::new(1049, "42000", format!("Unknown database '{database}'")));
+            return Err(MysqlError::new(1049, format!("Unknown database '{database}'")));
         }
         self.info.database = Some(database.to_owned());
         Ok(())

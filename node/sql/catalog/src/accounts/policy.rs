@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use node_error_codes::ER_USER_LIMIT_REACHED;
 use node_locks::Mutex;
 use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -79,7 +80,7 @@ pub struct AccountUsageTracker(Mutex<HashMap<AccountName, AccountUsage>>);
 fn limit_exceeded_error(account: &AccountName, resource: &str, limit: u32) -> SqlError {
     let text =
         format!("User '{}' has exceeded the '{resource}' resource (current value: {limit})", account.user);
-    SqlError::new(1226, text)
+    SqlError::new(ER_USER_LIMIT_REACHED, text)
 }
 
 impl AccountUsageTracker {

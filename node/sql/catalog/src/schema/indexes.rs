@@ -1,5 +1,12 @@
 //! Validates index specifications, names indexes and adds them to table definitions.
 
+use node_error_codes::{
+    ER_BAD_FT_COLUMN, ER_BLOB_KEY_WITHOUT_LENGTH, ER_CANT_DROP_FIELD_OR_KEY, ER_DUP_KEYNAME,
+    ER_JSON_USED_AS_KEY, ER_MULTIPLE_PRI_KEY, ER_SPATIAL_CANT_HAVE_NULL, ER_SPATIAL_MUST_HAVE_GEOM_COL,
+    ER_SPATIAL_UNIQUE_INDEX, ER_TOO_LONG_KEY, ER_TOO_MANY_KEY_PARTS,
+    ER_UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, ER_WRONG_KEY_COLUMN, ER_WRONG_NAME_FOR_INDEX,
+    ER_WRONG_SUB_KEY,
+};
 use node_sql_parser::ast::IndexSpec;
 use node_sql_parser::identifiers::check_identifier_length;
 use node_sql_types::collation::Collation;
@@ -10,11 +17,11 @@ use node_tables::definition::{IndexDef, TableDef};
 use node_tables::fulltext::TokenizerOptions;
 
 pub fn duplicate_key_name_error(name: &str) -> SqlError {
-    SqlError::new(1061, format!("Duplicate key name '{name}'"))
+    SqlError::new(ER_DUP_KEYNAME, format!("Duplicate key name '{name}'"))
 }
 
 pub fn no_such_key_error(name: &str) -> SqlError {
-    SqlError::new(1091, format!("Can't DROP '{name}'; check that column/key exists"))
+    SqlError::new(ER_CANT_DROP_FIELD_OR_KEY, format!("Can't DROP '{name}'; check that column/key exists"))
 }
 
 pub fn index_position(table: &TableDef, name: &str) -> Option<usize> {
@@ -34,7 +41,7 @@ const COMPACT_KEY_PART_BYTES_MAX: usize = 767;
 const KEY_PARTS_MAX: usize = 16;
 
 fn key_too_long_error(max_bytes: usize) -> SqlError {
-    SqlError::new(1071, format!("Specified key was too long; max key length is {max_bytes} bytes"))
+    SqlError::new(ER_TOO_LONG_KEY, format!("Specified key was too long; max key length is {max_bytes} bytes"))
 }
 
 /// Returns the longest index prefix that a type allows, which is 0 unless it is a string type.
@@ -61,17 +68,17 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
         (ColumnType::Geometry { .. }, None) => 0,
         (ColumnType::Char { length: 0, .. } | ColumnType::VarChar { length: 0, .. }, _) => {
             let text = format!("The used storage engine can't index column '{name}'");
-            return Err(SqlError::new(1167, text));
+            return Err(SqlError::new(ER_WRONG_KEY_COLUMN, text));
         }
         (ColumnType::Json, _) => {
             let text = format!(
                 "JSON column '{name}' supports indexing only via generated columns on a specified path."
             );
-            return Err(SqlError::new(3152, text));
+            return Err(SqlError::new(ER_JSON_USED_AS_KEY, text));
         }
         (_, None) if large => {
             let text = format!("BLOB/TEXT column '{name}' used in key specification without a key length");
-            return Err(SqlError::new(1170, text));
+            return Err(SqlError::new(ER_BLOB_KEY_WITHOUT_LENGTH, text));
         }
         // The two length bytes count toward the row size but not the key size.
         (ty @ (ColumnType::VarChar { .. } | ColumnType::VarBinary(_)), None) => ty.key_bytes() - 2,
@@ -79,7 +86,7 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
         (ty, Some(prefix)) => {
             if prefix > longest_prefix(ty) {
                 let text = "Incorrect prefix key; the used key part isn't a string, the used length is longer than the key part, or the storage engine doesn't support unique prefix keys";
-                return Err(SqlError::new(1089, text));
+                return Err(SqlError::new(ER_WRONG_SUB_KEY, text));
             }
             prefix as usize * ty.collation().map_or(1, Collation::max_char_bytes) as usize
         }
@@ -94,13 +101,13 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
 fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlResult<()> {
     if columns.len() > KEY_PARTS_MAX {
         let text = format!("Too many key parts specified; max {KEY_PARTS_MAX} parts allowed");
-        return Err(SqlError::new(1070, text));
+        return Err(SqlError::new(ER_TOO_MANY_KEY_PARTS, text));
     }
     let is_virtual = |column: &usize| table.columns[*column].is_virtual();
     if spec.primary && columns.iter().any(is_virtual) {
         let text =
             "'Defining a virtual generated column as primary key' is not supported for generated columns.";
-        return Err(SqlError::new(3106, text));
+        return Err(SqlError::new(ER_UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, text));
     }
     if spec.spatial {
         return check_spatial(table, columns, spec);
@@ -124,7 +131,7 @@ pub fn check_fulltext_columns(table: &TableDef, columns: &[usize]) -> SqlResult<
         );
         if !is_string || column.ty.collation() != table.columns[columns[0]].ty.collation() {
             let text = format!("Column '{}' cannot be part of FULLTEXT index", column.name);
-            return Err(SqlError::new(1283, text));
+            return Err(SqlError::new(ER_BAD_FT_COLUMN, text));
         }
     }
     Ok(())
@@ -143,7 +150,7 @@ pub fn check_key_lengths(table: &TableDef, is_strict: bool) -> SqlResult<()> {
             // A prefix that no longer applies to its column means the whole column.
             let bytes =
                 check_key_part(column, index.prefixes.get(part).copied().flatten()).or_else(|error| {
-                    if error.code == 1089 { check_key_part(column, None) } else { Err(error) }
+                    if error.code == ER_WRONG_SUB_KEY { check_key_part(column, None) } else { Err(error) }
                 })?;
             if is_old_format && (is_strict || index.unique) && bytes > COMPACT_KEY_PART_BYTES_MAX {
                 return Err(key_too_long_error(COMPACT_KEY_PART_BYTES_MAX));
@@ -160,16 +167,19 @@ pub fn check_key_lengths(table: &TableDef, is_strict: bool) -> SqlResult<()> {
 /// Checks that a SPATIAL index has exactly one NOT NULL geometry column.
 fn check_spatial(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlResult<()> {
     let [ordinal] = columns else {
-        return Err(SqlError::new(1070, "Too many key parts specified; max 1 parts allowed"));
+        return Err(SqlError::new(
+            ER_TOO_MANY_KEY_PARTS,
+            "Too many key parts specified; max 1 parts allowed",
+        ));
     };
     let column = &table.columns[*ordinal];
     let (code, text) = match column.ty {
-        _ if spec.unique => (3728, "Spatial indexes can't be primary or unique indexes."),
+        _ if spec.unique => (ER_SPATIAL_UNIQUE_INDEX, "Spatial indexes can't be primary or unique indexes."),
         ColumnType::Geometry { .. } if column.nullable => {
-            (1252, "All parts of a SPATIAL index must be NOT NULL")
+            (ER_SPATIAL_CANT_HAVE_NULL, "All parts of a SPATIAL index must be NOT NULL")
         }
         ColumnType::Geometry { .. } => return Ok(()),
-        _ => (1687, "A SPATIAL index may only contain a geometrical type column"),
+        _ => (ER_SPATIAL_MUST_HAVE_GEOM_COL, "A SPATIAL index may only contain a geometrical type column"),
     };
     Err(SqlError::new(code, text))
 }
@@ -192,7 +202,7 @@ fn effective_prefix_lengths(table: &TableDef, columns: &[usize], spec: &IndexSpe
 /// Fails with error 1280 if the index name is invalid.
 pub fn check_index_name(name: &str) -> SqlResult<()> {
     if name.is_empty() || name.ends_with(' ') || name.eq_ignore_ascii_case("PRIMARY") {
-        return Err(SqlError::new(1280, format!("Incorrect index name '{name}'")));
+        return Err(SqlError::new(ER_WRONG_NAME_FOR_INDEX, format!("Incorrect index name '{name}'")));
     }
     check_identifier_length(name)
 }
@@ -200,7 +210,7 @@ pub fn check_index_name(name: &str) -> SqlResult<()> {
 /// Validates an index specification and converts it to a definition.
 pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef> {
     if spec.primary && table.primary().is_some() {
-        return Err(SqlError::new(1068, "Multiple primary key defined"));
+        return Err(SqlError::new(ER_MULTIPLE_PRI_KEY, "Multiple primary key defined"));
     }
     let explicit_name = spec.name.as_ref().filter(|_| !spec.primary);
     if let Some(name) = explicit_name {

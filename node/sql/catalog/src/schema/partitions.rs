@@ -4,6 +4,7 @@
 //! is added to any statement naming the partition, so ordinary indexes find its rows. Repartitioning moves no
 //! data, and dropping a partition costs as much as deleting its rows.
 
+use node_error_codes::ER_UNKNOWN_PARTITION;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
 use node_sql_types::schema::partitions::{
@@ -92,7 +93,8 @@ pub fn predicate_for_names(
 ) -> SqlResult<String> {
     let condition = |name: &String| {
         let unknown = || format!("Unknown partition '{name}' in table '{}'", table.name);
-        predicate_for_name(partitioning, table, name).ok_or_else(|| SqlError::new(1735, unknown()))
+        predicate_for_name(partitioning, table, name)
+            .ok_or_else(|| SqlError::new(ER_UNKNOWN_PARTITION, unknown()))
     };
     Ok(partition_names.iter().map(condition).collect::<SqlResult<Vec<_>>>()?.join(" OR "))
 }

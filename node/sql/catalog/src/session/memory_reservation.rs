@@ -1,5 +1,6 @@
 //! Memory reservations for large values in statements; see [`node_locks::memory_budget`].
 
+use node_error_codes::ER_CAPACITY_EXCEEDED;
 use node_locks::memory_budget;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -12,7 +13,7 @@ fn out_of_memory_error(bytes: usize) -> SqlError {
         "Memory capacity for 'large values' exceeded: a value of {bytes} bytes. Use smaller values, or give the instance \
          more memory"
     );
-    SqlError::new(3170, text)
+    SqlError::new(ER_CAPACITY_EXCEEDED, text)
 }
 
 /// Reserves memory for a value until the statement ends.

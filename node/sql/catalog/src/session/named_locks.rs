@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use node_coordination::cluster_locks::{SessionClusterLocks, named_lock_deadlock};
 use node_coordination::lock_listing::{ListedLock, LockedObject};
 use node_coordination::table_locks::MetadataLockMode;
+use node_error_codes::ER_USER_LOCK_WRONG_NAME;
 use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -62,7 +63,10 @@ pub struct NamedLockChanges {
 /// Validates a lock name and lowercases it, because lock names are case-insensitive.
 fn normalize_lock_name(name: &str) -> SqlResult<String> {
     if name.is_empty() || name.chars().count() > MAX_NAME_CHARS {
-        return Err(SqlError::new(3057, format!("Incorrect user-level lock name '{name}'.")));
+        return Err(SqlError::new(
+            ER_USER_LOCK_WRONG_NAME,
+            format!("Incorrect user-level lock name '{name}'."),
+        ));
     }
     Ok(name.to_lowercase())
 }

@@ -1,5 +1,6 @@
 //! XA transactions: branches of a global transaction that an external manager commits with two-phase commit.
 
+use node_error_codes::{ER_LOCK_DEADLOCK, ER_XA_RBDEADLOCK, ER_XA_RBROLLBACK, ER_XAER_NOTA, ER_XAER_RMFAIL};
 use node_sql_parser::ast::Xid;
 use node_sql_types::error::SqlError;
 
@@ -34,8 +35,8 @@ impl XaBranch {
         let rollback_cause = self.rollback_cause?;
         self.state = XaState::RollbackOnly;
         Some(match rollback_cause {
-            1213 => SqlError::new(
-                1614,
+            ER_LOCK_DEADLOCK => SqlError::new(
+                ER_XA_RBDEADLOCK,
                 "XA_RBDEADLOCK: Transaction branch was rolled back because deadlock was detected",
             ),
             _ => rolled_back_error(),
@@ -45,13 +46,13 @@ impl XaBranch {
 
 pub fn wrong_state_error(state: &str) -> SqlError {
     let text = "XAER_RMFAIL: The command cannot be executed when global transaction is in the";
-    SqlError::new(1399, format!("{text}  {state} state"))
+    SqlError::new(ER_XAER_RMFAIL, format!("{text}  {state} state"))
 }
 
 pub fn unknown_xid_error() -> SqlError {
-    SqlError::new(1397, "XAER_NOTA: Unknown XID")
+    SqlError::new(ER_XAER_NOTA, "XAER_NOTA: Unknown XID")
 }
 
 pub fn rolled_back_error() -> SqlError {
-    SqlError::new(1402, "XA_RBROLLBACK: Transaction branch was rolled back")
+    SqlError::new(ER_XA_RBROLLBACK, "XA_RBROLLBACK: Transaction branch was rolled back")
 }

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use node_error_codes::{ER_UNKNOWN_LOCALE, ER_UNKNOWN_TIME_ZONE, ER_WRONG_TYPE_FOR_VAR};
 use node_sql_types::charset::is_valid_client_charset;
 use node_sql_types::collation::{charset_default_collation, collation_by_name};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -190,8 +191,12 @@ pub(super) fn display_value(definition: &VariableDef, value: &Value) -> String {
 pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult<Value> {
     let shown = value.display().unwrap_or_else(|| "NULL".to_owned());
     let refuse = || SqlError::wrong_variable_value(variable.name, &shown);
-    let wrong_type =
-        || SqlError::new(1232, format!("Incorrect argument type to variable '{}'", variable.name));
+    let wrong_type = || {
+        SqlError::new(
+            ER_WRONG_TYPE_FOR_VAR,
+            format!("Incorrect argument type to variable '{}'", variable.name),
+        )
+    };
     match &variable.kind {
         VariableType::Bool => match shown.to_ascii_uppercase().as_str() {
             "1" | "ON" | "TRUE" => Ok(Value::Int(1)),
@@ -256,7 +261,7 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
         },
         VariableType::Locale => match node_sql_types::locales::find_locale(&shown) {
             Some((name, _)) => Ok(name.into()),
-            None => Err(SqlError::new(1649, format!("Unknown locale: '{shown}'"))),
+            None => Err(SqlError::new(ER_UNKNOWN_LOCALE, format!("Unknown locale: '{shown}'"))),
         },
         VariableType::AuthenticationPolicy => match AuthenticationPolicy::parse(&shown) {
             Some(_) => Ok(Value::Text(shown)),
@@ -264,7 +269,9 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
         },
         VariableType::TimeZone => match SqlTimeZone::by_name(&shown) {
             Some(_) => Ok(Value::Text(shown)),
-            None => Err(SqlError::new(1298, format!("Unknown or incorrect time zone: '{shown}'"))),
+            None => {
+                Err(SqlError::new(ER_UNKNOWN_TIME_ZONE, format!("Unknown or incorrect time zone: '{shown}'")))
+            }
         },
     }
 }

@@ -1,5 +1,6 @@
 //! Refuses the tables that Borealis could store, but that would stop a MySQL replica.
 
+use node_error_codes::{ER_DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED, ER_INVALID_USE_OF_NULL};
 use node_sql_frontend::CallSignature;
 use node_sql_functions::Property;
 use node_sql_parser::ast::AlterAction;
@@ -24,7 +25,7 @@ pub(super) fn check_definition(
     }
     if let Some(name) = find_call(change.new_defaults(), |call| call.has(Property::NotInDefaults))? {
         let text = format!("A default value expression cannot call {name}() while the binary log is on");
-        return Err(SqlError::new(3770, text));
+        return Err(SqlError::new(ER_DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED, text));
     }
     let defaults = actions.iter().filter_map(|action| match action {
         AlterAction::AddColumn(column, _) | AlterAction::ModifyColumn { column, .. } => {
@@ -48,7 +49,7 @@ pub(super) fn check_definition(
     });
     let rows = index_range(change.new.id, ROW_INDEX);
     if adds_required_geometry && !txn.scan(&rows, false, 1, ReadMode::Latest)?.is_empty() {
-        return Err(SqlError::new(1138, "Invalid use of NULL value"));
+        return Err(SqlError::new(ER_INVALID_USE_OF_NULL, "Invalid use of NULL value"));
     }
     Ok(())
 }

@@ -1,5 +1,12 @@
 //! Account management statements such as CREATE USER and GRANT. Each account is a catalog row.
 
+use node_error_codes::{
+    ER_AUTHENTICATION_POLICY_MISMATCH, ER_CANNOT_USER, ER_CANT_CREATE_USER_WITH_GRANT,
+    ER_CURRENT_PASSWORD_CANNOT_BE_RETAINED, ER_MISSING_CURRENT_PASSWORD, ER_NONEXISTING_GRANT,
+    ER_NONEXISTING_PROC_GRANT, ER_NONEXISTING_TABLE_GRANT, ER_PASSWORD_CANNOT_BE_RETAINED_ON_PLUGIN_CHANGE,
+    ER_PASSWORD_NO_MATCH, ER_REVOKE_GRANTS, ER_ROLE_GRANTED_TO_ITSELF, ER_ROLE_NOT_GRANTED,
+    ER_SECOND_PASSWORD_CANNOT_BE_EMPTY, ER_UNKNOWN_AUTHID, ER_USER_ALREADY_EXISTS, ER_USER_DOES_NOT_EXIST,
+};
 use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::accounts::{Account, Accounts};
 use node_sql_parser::ast::{AccountChange, AccountPolicyOption, AccountSpec, OldPassword, RoleSelection};
@@ -13,7 +20,7 @@ use super::DdlExecutor;
 
 fn operation_failed_error(operation: &str, who: &[AccountName]) -> SqlError {
     let names: Vec<String> = who.iter().map(AccountName::grantee).collect();
-    SqlError::new(1396, format!("Operation {operation} failed for {}", names.join(",")))
+    SqlError::new(ER_CANNOT_USER, format!("Operation {operation} failed for {}", names.join(",")))
 }
 
 /// Returns the error that an account statement failed for these accounts. If IF EXISTS or IF NOT EXISTS
@@ -79,16 +86,21 @@ impl DdlExecutor<'_> {
         txn: &mut dyn StoreTxn,
         change: &AccountChange,
     ) -> SqlResult<Vec<SqlError>> {
-        let cannot_grant =
-            |_: &AccountName| SqlError::new(1410, "You are not allowed to create a user with GRANT");
-        let unknown =
-            |who: &AccountName| SqlError::new(3523, format!("Unknown authorization ID {}", who.quoted()));
+        let cannot_grant = |_: &AccountName| {
+            SqlError::new(ER_CANT_CREATE_USER_WITH_GRANT, "You are not allowed to create a user with GRANT")
+        };
+        let unknown = |who: &AccountName| {
+            SqlError::new(ER_UNKNOWN_AUTHID, format!("Unknown authorization ID {}", who.quoted()))
+        };
         match change {
             AccountChange::Create { accounts, if_not_exists, role } => {
                 let operation = if *role { "CREATE ROLE" } else { "CREATE USER" };
                 let existing = self.create_accounts(txn, accounts)?;
                 return error_or_account_notes(operation, &existing, *if_not_exists, |who| {
-                    SqlError::new(3163, format!("Authorization ID {} already exists.", who.grantee()))
+                    SqlError::new(
+                        ER_USER_ALREADY_EXISTS,
+                        format!("Authorization ID {} already exists.", who.grantee()),
+                    )
                 });
             }
             AccountChange::Alter { accounts, if_exists, sets_password } => {
@@ -114,7 +126,10 @@ impl DdlExecutor<'_> {
                     }
                 }
                 if *sets_password && !missing.is_empty() {
-                    return Err(SqlError::new(1133, "Can't find any matching row in the user table"));
+                    return Err(SqlError::new(
+                        ER_PASSWORD_NO_MATCH,
+                        "Can't find any matching row in the user table",
+                    ));
                 }
                 return error_or_account_notes("ALTER USER", &missing, *if_exists, missing_account_error);
             }
@@ -140,7 +155,10 @@ impl DdlExecutor<'_> {
             }
             AccountChange::RevokeAll(from) => {
                 let missing = |_: &AccountName| {
-                    SqlError::new(1269, "Can't revoke all privileges for one or more of the requested users")
+                    SqlError::new(
+                        ER_REVOKE_GRANTS,
+                        "Can't revoke all privileges for one or more of the requested users",
+                    )
                 };
                 self.alter_accounts(txn, from, missing, |account| {
                     account.grants.clear();
@@ -208,7 +226,7 @@ impl DdlExecutor<'_> {
             if grantees.contains(&next) {
                 let (grantee, role) = (next.quoted(), role.quoted());
                 return Err(SqlError::new(
-                    4027,
+                    ER_ROLE_GRANTED_TO_ITSELF,
                     format!(
                         "User account {grantee} is directly or indirectly granted to the role {role}. The GRANT would create a loop in the role graph."
                     ),
@@ -269,9 +287,9 @@ impl DdlExecutor<'_> {
         let text = "1 factor authentication method does not match against authentication policy. Please refer \
                     @@authentication_policy system variable.";
         if !self.global_privileges()?.contains(Privileges::AUTHENTICATION_POLICY_ADMIN) {
-            return Err(SqlError::new(4058, text));
+            return Err(SqlError::new(ER_AUTHENTICATION_POLICY_MISMATCH, text));
         }
-        self.warnings.borrow_mut().push(SqlError::new(4058, text));
+        self.warnings.borrow_mut().push(SqlError::new(ER_AUTHENTICATION_POLICY_MISMATCH, text));
         Ok(())
     }
 
@@ -367,7 +385,7 @@ pub(crate) fn resolve_roles(roles: &RoleSelection, account: &Account) -> SqlResu
         RoleSelection::Listed(these) => match these.iter().find(|role| !has(role)) {
             Some(role) => {
                 let text = format!("{} is not granted to {}", role.quoted(), account.name.quoted());
-                Err(SqlError::new(3530, text))
+                Err(SqlError::new(ER_ROLE_NOT_GRANTED, text))
             }
             None => Ok(these.clone()),
         },
@@ -377,7 +395,7 @@ pub(crate) fn resolve_roles(roles: &RoleSelection, account: &Account) -> SqlResu
 fn apply_account_spec(account: &mut Account, spec: &AccountSpec, now: u64) -> SqlResult<()> {
     if spec.current_password.as_ref().is_some_and(|old| !account.credential.verify_password(old)) {
         let text = "Incorrect current password. Specify the correct password which has to be replaced.";
-        return Err(SqlError::new(3892, text));
+        return Err(SqlError::new(ER_MISSING_CURRENT_PASSWORD, text));
     }
     if let Some(credential) = &spec.credential {
         let new = match spec.explicit_plugin {
@@ -424,21 +442,21 @@ fn check_can_retain_password(account: &Account, new: &Credential) -> SqlResult<(
         ))
     };
     if new.plugin() != account.credential.plugin() {
-        refused(3894, "authentication plugin is being changed")
+        refused(ER_PASSWORD_CANNOT_BE_RETAINED_ON_PLUGIN_CHANGE, "authentication plugin is being changed")
     } else if !account.credential.has_password() {
         Err(SqlError::new(
-            3878,
+            ER_SECOND_PASSWORD_CANNOT_BE_EMPTY,
             format!("Empty password can not be retained as second password for user {user}."),
         ))
     } else if !new.has_password() {
-        refused(3895, "new password is empty")
+        refused(ER_CURRENT_PASSWORD_CANNOT_BE_RETAINED, "new password is empty")
     } else {
         Ok(())
     }
 }
 
 fn missing_account_error(who: &AccountName) -> SqlError {
-    SqlError::new(3162, format!("Authorization ID {} does not exist.", who.grantee()))
+    SqlError::new(ER_USER_DOES_NOT_EXIST, format!("Authorization ID {} does not exist.", who.grantee()))
 }
 
 fn missing_grant_error(who: &AccountName, grant: Option<&Grant>) -> SqlError {
@@ -446,11 +464,11 @@ fn missing_grant_error(who: &AccountName, grant: Option<&Grant>) -> SqlError {
     let defined = format!("There is no such grant defined for user '{user}' on host '{host}'");
     match grant.map(|grant| &grant.on) {
         Some(GrantLevel::Table(_, table) | GrantLevel::Column(_, table, _)) => {
-            SqlError::new(1147, format!("{defined} on table '{table}'"))
+            SqlError::new(ER_NONEXISTING_TABLE_GRANT, format!("{defined} on table '{table}'"))
         }
         Some(GrantLevel::Routine(_, name, _)) => {
-            SqlError::new(1403, format!("{defined} on routine '{name}'"))
+            SqlError::new(ER_NONEXISTING_PROC_GRANT, format!("{defined} on routine '{name}'"))
         }
-        _ => SqlError::new(1141, defined),
+        _ => SqlError::new(ER_NONEXISTING_GRANT, defined),
     }
 }

@@ -1,5 +1,6 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
+use node_error_codes::{ER_CHECK_CONSTRAINT_NOT_FOUND, ER_DUP_INDEX};
 use node_schema_change::{CatalogSession, ChangePlan, ChangeSteps, TableChange, check_not_changing};
 use node_sql_catalog::schema::fulltext_search::tokenizer_options;
 use node_sql_catalog::schema::indexes::{check_key_lengths, longest_prefix};
@@ -415,7 +416,7 @@ impl DdlExecutor<'_> {
                 "Duplicate index '{}' defined on the table '{}.{}'. This is deprecated and will be disallowed in a future release.",
                 index.name, table.database, table.name
             );
-            self.warnings.borrow_mut().push(SqlError::new(1831, text));
+            self.warnings.borrow_mut().push(SqlError::new(ER_DUP_INDEX, text));
         }
     }
 
@@ -524,7 +525,12 @@ pub(super) fn find_check_constraint<'t>(
     table: &'t mut TableDef,
     name: &str,
 ) -> SqlResult<&'t mut CheckConstraint> {
-    let missing = || SqlError::new(3821, format!("Check constraint '{name}' is not found in the table."));
+    let missing = || {
+        SqlError::new(
+            ER_CHECK_CONSTRAINT_NOT_FOUND,
+            format!("Check constraint '{name}' is not found in the table."),
+        )
+    };
     table.checks.iter_mut().find(|check| check.name.eq_ignore_ascii_case(name)).ok_or_else(missing)
 }
 

@@ -5,6 +5,10 @@
 //! production. This module therefore reports what InnoDB would do, even for an empty table, regardless of
 //! what Borealis actually rebuilds.
 
+use node_error_codes::{
+    ER_ALTER_OPERATION_NOT_SUPPORTED, ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, ER_INNODB_FT_LIMIT,
+    ER_WRONG_USAGE,
+};
 use node_sql_frontend::default_expression;
 use node_sql_parser::ast::AlterAction;
 use node_sql_types::collation::Collation;
@@ -60,9 +64,10 @@ impl Alteration<'_> {
             algorithm = "COPY";
         }
         Err(match (algorithm, lock, method) {
-            ("INSTANT", "NONE" | "SHARED" | "EXCLUSIVE", _) => {
-                SqlError::new(1221, "Incorrect usage of ALGORITHM=INSTANT and LOCK=NONE/SHARED/EXCLUSIVE")
-            }
+            ("INSTANT", "NONE" | "SHARED" | "EXCLUSIVE", _) => SqlError::new(
+                ER_WRONG_USAGE,
+                "Incorrect usage of ALGORITHM=INSTANT and LOCK=NONE/SHARED/EXCLUSIVE",
+            ),
             ("INSTANT" | "DEFAULT", ..) if is_instant => return Ok(false),
             ("INSTANT", _, Method::Copy(Some(TYPE_CHANGE_REASON))) => {
                 not_instant(Some("Need to rebuild the table to change column type"))
@@ -84,7 +89,7 @@ impl Alteration<'_> {
             (_, "NONE", Method::Locking(reason)) => needs_lock(Some(reason)),
             (_, _, Method::Copy(_)) => return Ok(true),
             _ if self.added_indexes().filter(|index| index.fulltext).count() > 1 => {
-                SqlError::new(1795, ONE_FULLTEXT_INDEX)
+                SqlError::new(ER_INNODB_FT_LIMIT, ONE_FULLTEXT_INDEX)
             }
             _ => return Ok(false),
         })
@@ -324,10 +329,14 @@ fn can_cluster(table: &TableDef, index: &IndexDef) -> bool {
 
 pub(super) fn unsupported_clause_error(asked: &str, reason: Option<&str>, instead: &str) -> SqlError {
     match reason {
-        Some(reason) => {
-            SqlError::new(1846, format!("{asked} is not supported. Reason: {reason}. Try {instead}."))
-        }
-        None => SqlError::new(1845, format!("{asked} is not supported for this operation. Try {instead}.")),
+        Some(reason) => SqlError::new(
+            ER_ALTER_OPERATION_NOT_SUPPORTED_REASON,
+            format!("{asked} is not supported. Reason: {reason}. Try {instead}."),
+        ),
+        None => SqlError::new(
+            ER_ALTER_OPERATION_NOT_SUPPORTED,
+            format!("{asked} is not supported for this operation. Try {instead}."),
+        ),
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::HashSet;
 
+use node_error_codes::{ER_CANT_REMOVE_ALL_FIELDS, ER_CONSTRAINT_NOT_FOUND, ER_PK_INDEX_CANT_BE_INVISIBLE};
 use node_sql_catalog::schema::indexes::{
     add_index, build_index_def, check_fulltext_columns, check_index_name, column_ordinal,
     duplicate_key_name_error, index_position, no_such_key_error, non_redundant_indexes,
@@ -80,7 +81,7 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
     }
     if columns.is_empty() {
         let text = "You can't delete all columns with ALTER TABLE; use DROP TABLE instead";
-        return Err(SqlError::new(1090, text));
+        return Err(SqlError::new(ER_CANT_REMOVE_ALL_FIELDS, text));
     }
     for (id, position) in moves {
         move_column(&mut columns, id, position, &old.name)?;
@@ -263,7 +264,12 @@ fn drop_constraint(table: &mut TableDef, name: &str, check: bool) -> SqlResult<(
     }
     match index_position(table, name).filter(|ordinal| table.indexes[*ordinal].unique) {
         Some(ordinal) => _ = table.indexes.remove(ordinal),
-        None => return Err(SqlError::new(3940, format!("Constraint '{name}' does not exist."))),
+        None => {
+            return Err(SqlError::new(
+                ER_CONSTRAINT_NOT_FOUND,
+                format!("Constraint '{name}' does not exist."),
+            ));
+        }
     }
     Ok(())
 }
@@ -302,7 +308,10 @@ fn apply_option_action(old: &TableDef, table: &mut TableDef, action: &AlterActio
                 index_position(table, name).filter(|at| table.indexes[*at].id < old.next_index_id.max(2));
             let ordinal = ordinal.ok_or_else(|| missing_key_error(table, name))?;
             if table.indexes[ordinal].primary && *invisible {
-                return Err(SqlError::new(3522, "A primary key index cannot be invisible"));
+                return Err(SqlError::new(
+                    ER_PK_INDEX_CANT_BE_INVISIBLE,
+                    "A primary key index cannot be invisible",
+                ));
             }
             table.indexes[ordinal].invisible = *invisible;
         }

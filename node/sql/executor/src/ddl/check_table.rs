@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_error_codes::ER_NO_PARTITION_FOR_GIVEN_VALUE;
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::{ColumnDef, TableName};
@@ -181,7 +182,8 @@ impl DdlExecutor<'_> {
         };
         if let Err(error) = rules.apply(self.engine, table, &mut computed, &shown, &mut fit) {
             return Some(match error.code {
-                NO_PARTITION => "The table has no partition".to_owned(),
+                // MySQL's message includes the value, but all such rows count as one kind of problem.
+                ER_NO_PARTITION_FOR_GIVEN_VALUE => "The table has no partition".to_owned(),
                 _ => error.message.trim_end_matches('.').to_owned(),
             });
         }
@@ -191,10 +193,6 @@ impl DdlExecutor<'_> {
         Some(format!("Generated column '{}' differs from its expression", table.columns[*differs].name))
     }
 }
-
-/// The code of MySQL's "no partition for value" error. Its message includes the value, so CHECK TABLE
-/// substitutes a fixed description in order to count all such rows as one kind of problem.
-const NO_PARTITION: u16 = 1526;
 
 /// Returns the generated columns whose values do not depend on the time zone of the session that wrote the
 /// row.

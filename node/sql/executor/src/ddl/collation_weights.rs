@@ -6,6 +6,7 @@
 //!   table that keeps the old weights. [`super::upgrade`] rebuilds linked tables together.
 //! - No statement links tables with different weights. Release 0.2.0 did, and [`crate::foreign_keys`] handles those.
 
+use node_error_codes::ER_FK_INCOMPATIBLE_COLUMNS;
 use node_schema_change::RowBatches;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::{ForeignKey, TableName};
@@ -52,7 +53,7 @@ impl TextLink {
             columns.join(","),
             parent_columns.join(",")
         );
-        SqlError::new(3780, text)
+        SqlError::new(ER_FK_INCOMPATIBLE_COLUMNS, text)
     }
 }
 

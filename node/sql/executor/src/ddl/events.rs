@@ -1,5 +1,9 @@
 //! CREATE EVENT, ALTER EVENT and DROP EVENT.
 
+use node_error_codes::{
+    ER_EVENT_ALREADY_EXISTS, ER_EVENT_CANNOT_ALTER_IN_THE_PAST, ER_EVENT_CANNOT_CREATE_IN_THE_PAST,
+    ER_EVENT_EXEC_TIME_IN_THE_PAST,
+};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_parser::ast::EventSpec;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -12,7 +16,7 @@ use super::DdlExecutor;
 use crate::events::last_run_key;
 
 fn event_exists_error(name: &TableName) -> SqlError {
-    SqlError::new(1537, format!("Event '{}' already exists", name.table))
+    SqlError::new(ER_EVENT_ALREADY_EXISTS, format!("Event '{}' already exists", name.table))
 }
 
 impl DdlExecutor<'_> {
@@ -65,12 +69,14 @@ impl DdlExecutor<'_> {
         }
         if event.preserve {
             event.status = EventStatus::Disabled;
-            self.notes
-                .push(SqlError::new(1544, "Event execution time is in the past. Event has been disabled"));
+            self.notes.push(SqlError::new(
+                ER_EVENT_EXEC_TIME_IN_THE_PAST,
+                "Event execution time is in the past. Event has been disabled",
+            ));
             return false;
         }
         let text = "Event execution time is in the past and ON COMPLETION NOT PRESERVE is set. The event was dropped immediately after creation.";
-        self.notes.push(SqlError::new(1588, text));
+        self.notes.push(SqlError::new(ER_EVENT_CANNOT_CREATE_IN_THE_PAST, text));
         true
     }
 
@@ -102,7 +108,7 @@ impl DdlExecutor<'_> {
         }
         if past {
             let text = "Event execution time is in the past and ON COMPLETION NOT PRESERVE is set. The event was not changed. Specify a time in the future.";
-            return Err(SqlError::new(1589, text));
+            return Err(SqlError::new(ER_EVENT_CANNOT_ALTER_IN_THE_PAST, text));
         }
         self.final_transaction(|executor, txn| {
             let row = txn.lock(&key, executor.wait)?.ok_or_else(|| SqlError::unknown_event(&name.table))?;

@@ -3,6 +3,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_PARTITION_EXCHANGE_FOREIGN_KEY, ER_PARTITION_EXCHANGE_PART_TABLE,
+    ER_PARTITION_INSTEAD_OF_SUBPARTITION, ER_ROW_DOES_NOT_MATCH_PARTITION, ER_TABLES_DIFFERENT_METADATA,
+};
 use node_schema_change::{CatalogSession, ChangePlan, ChangeSteps, RowBatches, TableChange};
 use node_sql_catalog::schema::partitions::predicate_for_names;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -90,13 +94,13 @@ impl DdlExecutor<'_> {
             Err(SqlError::new(code, format!("Table to exchange with partition {what}: '{}'", other.name)))
         };
         if other.partitioning.is_some() {
-            return refuse(1732, "is partitioned");
+            return refuse(ER_PARTITION_EXCHANGE_PART_TABLE, "is partitioned");
         }
         if [table, other].iter().any(|it| !it.foreign_keys.is_empty())
             || !self.children_of(table)?.is_empty()
             || !self.children_of(other)?.is_empty()
         {
-            return refuse(1740, "has foreign key references");
+            return refuse(ER_PARTITION_EXCHANGE_FOREIGN_KEY, "has foreign key references");
         }
         let condition = predicate_for_names(all, table, &[partition.to_owned()])?;
         if all
@@ -104,14 +108,17 @@ impl DdlExecutor<'_> {
             .iter()
             .any(|it| it.name.eq_ignore_ascii_case(partition) && !it.subpartitions.is_empty())
         {
-            return Err(SqlError::new(1734, "Subpartitioned table, use subpartition instead of partition"));
+            return Err(SqlError::new(
+                ER_PARTITION_INSTEAD_OF_SUBPARTITION,
+                "Subpartitioned table, use subpartition instead of partition",
+            ));
         }
         // MySQL's hash function would select other rows.
         if all.subpartition_rule.iter().chain([&all.rule]).any(|rule| rule.method == PartitionMethod::Key) {
             return Err(SqlError::unsupported("EXCHANGE PARTITION with KEY partitioning"));
         }
         if !has_same_structure(table, other) {
-            return Err(SqlError::new(1736, "Tables have different definitions"));
+            return Err(SqlError::new(ER_TABLES_DIFFERENT_METADATA, "Tables have different definitions"));
         }
         Ok(condition)
     }
@@ -126,7 +133,10 @@ impl DdlExecutor<'_> {
         };
         // Even WITHOUT VALIDATION, a row cannot be stored in the wrong partition.
         if !self.find_matching_rows(other, &format!("({condition}) IS NOT TRUE"))?.is_empty() {
-            return Err(SqlError::new(1737, "Found a row that does not match the partition"));
+            return Err(SqlError::new(
+                ER_ROW_DOES_NOT_MATCH_PARTITION,
+                "Found a row that does not match the partition",
+            ));
         }
         let leaving: HashSet<Key> = self.find_matching_rows(table, condition)?.into_iter().collect();
         self.copy_selected_rows(table, new_table, |key| !leaving.contains(key))?;

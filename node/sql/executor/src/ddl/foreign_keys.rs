@@ -3,6 +3,13 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_DEPENDENT_BY_CHECK_CONSTRAINT, ER_DEPENDENT_BY_FUNCTIONAL_INDEX, ER_DEPENDENT_BY_GENERATED_COLUMN,
+    ER_DEPENDENT_BY_PARTITION_FUNC, ER_DROP_INDEX_FK, ER_FK_CANNOT_OPEN_PARENT,
+    ER_FK_CANNOT_USE_VIRTUAL_COLUMN, ER_FK_COLUMN_CANNOT_DROP, ER_FK_COLUMN_CANNOT_DROP_CHILD,
+    ER_FK_COLUMN_NOT_NULL, ER_FK_INCOMPATIBLE_COLUMNS, ER_FK_NO_COLUMN_PARENT, ER_FK_NO_INDEX_PARENT,
+    ER_FK_NO_UNIQUE_INDEX_PARENT, ER_WRONG_FK_DEF, ER_WRONG_FK_OPTION_FOR_GENERATED_COLUMN,
+};
 use node_schema_change::RowBatches;
 use node_sql_catalog::catalog::ReferencingForeignKey;
 use node_sql_catalog::schema::partitions::partitioning_columns;
@@ -83,11 +90,12 @@ impl ColumnRenameMap<'_> {
             }
             if let Some(missing) = moved(&by.expression)? {
                 return Err(match column.functional_index_expression() {
-                    None => {
-                        SqlError::new(3108, format!("Column '{missing}' has a generated column dependency."))
-                    }
+                    None => SqlError::new(
+                        ER_DEPENDENT_BY_GENERATED_COLUMN,
+                        format!("Column '{missing}' has a generated column dependency."),
+                    ),
                     Some(_) => SqlError::new(
-                        3837,
+                        ER_DEPENDENT_BY_FUNCTIONAL_INDEX,
                         format!(
                             "Column '{missing}' has a functional index dependency and cannot be dropped or renamed."
                         ),
@@ -101,7 +109,7 @@ impl ColumnRenameMap<'_> {
                     "Check constraint '{}' uses column '{missing}', hence column cannot be dropped or renamed.",
                     check.name
                 );
-                return Err(SqlError::new(3959, text));
+                return Err(SqlError::new(ER_DEPENDENT_BY_CHECK_CONSTRAINT, text));
             }
         }
         Ok(())
@@ -127,7 +135,7 @@ pub(crate) fn renames_any_column(actions: &[AlterAction], columns: &[String]) ->
 
 pub(super) fn index_needed_by_foreign_key_error(index: &IndexDef) -> SqlError {
     let text = format!("Cannot drop index '{}': needed in a foreign key constraint", index.name);
-    SqlError::new(1553, text)
+    SqlError::new(ER_DROP_INDEX_FK, text)
 }
 
 /// Returns whether two column types may be joined by a foreign key.
@@ -181,7 +189,7 @@ fn compare_types(
                 "Referencing column '{column}' and referenced column '{referenced}' in foreign key constraint '{}' are incompatible.",
                 key.name
             );
-            return Err(SqlError::new(3780, text));
+            return Err(SqlError::new(ER_FK_INCOMPATIBLE_COLUMNS, text));
         }
     }
     Ok(())
@@ -195,7 +203,7 @@ fn validate_foreign_key(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
         let text = format!(
             "Incorrect foreign key definition for '{name}': Key reference and table reference don't match"
         );
-        return Err(SqlError::new(1239, text));
+        return Err(SqlError::new(ER_WRONG_FK_DEF, text));
     }
     for name in &key.columns {
         let Some(position) = table.column(name) else {
@@ -209,7 +217,7 @@ fn validate_foreign_key(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
                     "Foreign key '{}' uses virtual column '{name}' which is not supported.",
                     key.name
                 );
-                return Err(SqlError::new(3733, text));
+                return Err(SqlError::new(ER_FK_CANNOT_USE_VIRTUAL_COLUMN, text));
             }
             let sets = |(event, action): &(&str, &String)| {
                 *action == "SET NULL" || *event == "UPDATE" && *action == "CASCADE"
@@ -218,7 +226,7 @@ fn validate_foreign_key(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
                 let text = format!(
                     "Cannot define foreign key with ON {event} {action} clause on a generated column."
                 );
-                return Err(SqlError::new(3104, text));
+                return Err(SqlError::new(ER_WRONG_FK_OPTION_FOR_GENERATED_COLUMN, text));
             }
         }
     }
@@ -235,7 +243,7 @@ fn check_nullable(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
                 "Column '{name}' cannot be NOT NULL: needed in a foreign key constraint '{}' SET NULL",
                 key.name
             );
-            Err(SqlError::new(1830, text))
+            Err(SqlError::new(ER_FK_COLUMN_NOT_NULL, text))
         }
         None => Ok(()),
     }
@@ -273,7 +281,7 @@ impl DdlExecutor<'_> {
     /// Applies the rule of MySQL 8.4 that a foreign key must reference a whole unique key.
     fn check_unique_parent_key(&self, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
         match is_restricted_key(key, parent, &self.engine.context.session.lock().variables) {
-            true => Err(missing_in_parent_error(6125, "unique key", key)),
+            true => Err(missing_in_parent_error(ER_FK_NO_UNIQUE_INDEX_PARENT, "unique key", key)),
             false => Ok(()),
         }
     }
@@ -306,13 +314,13 @@ impl DdlExecutor<'_> {
     /// Checks that the referenced columns exist, have suitable types, and have an index.
     fn check_parent(&self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
         if let Some(missing) = key.parent_columns.iter().find(|column| parent.column(column).is_none()) {
-            return Err(missing_in_parent_error(3734, &format!("column '{missing}'"), key));
+            return Err(missing_in_parent_error(ER_FK_NO_COLUMN_PARENT, &format!("column '{missing}'"), key));
         }
         check_types(child, key, parent)?;
         self.check_unique_parent_key(key, parent)?;
         match find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)) {
             Some(_) => Ok(()),
-            None => Err(missing_in_parent_error(1822, "index", key)),
+            None => Err(missing_in_parent_error(ER_FK_NO_INDEX_PARENT, "index", key)),
         }
     }
 
@@ -337,7 +345,7 @@ impl DdlExecutor<'_> {
             None if !self.foreign_key_checks => return Ok(None),
             None => {
                 let text = format!("Failed to open the referenced table '{}'", key.parent_table);
-                return Err(SqlError::new(1824, text));
+                return Err(SqlError::new(ER_FK_CANNOT_OPEN_PARENT, text));
             }
         };
         self.check_parent(table, key, parent)?;
@@ -395,7 +403,7 @@ impl DdlExecutor<'_> {
             let needed = |column: &str| {
                 let text =
                     format!("Cannot drop column '{column}': needed in a foreign key constraint '{name}'");
-                SqlError::new(1828, text)
+                SqlError::new(ER_FK_COLUMN_CANNOT_DROP, text)
             };
             renamed.rename_columns(&mut key.columns, needed)?;
             let mut lost = renamed.dropped_supporting_index(&before.columns, &key.columns);
@@ -421,7 +429,7 @@ impl DdlExecutor<'_> {
             let text = format!(
                 "Column '{column}' has a partitioning function dependency and cannot be dropped or renamed."
             );
-            return Err(SqlError::new(3855, text));
+            return Err(SqlError::new(ER_DEPENDENT_BY_PARTITION_FUNC, text));
         }
         new.foreign_keys = keys;
         let renamed = ColumnRenameMap { old, new };
@@ -506,7 +514,7 @@ impl DdlExecutor<'_> {
                     let text = format!(
                         "Cannot drop column '{column}': needed in a foreign key constraint '{constraint}' of table '{name}'"
                     );
-                    SqlError::new(1829, text)
+                    SqlError::new(ER_FK_COLUMN_CANNOT_DROP_CHILD, text)
                 })?;
             if let Some(index) = renamed.dropped_supporting_index(&columns, &key.parent_columns) {
                 return Err(index_needed_by_foreign_key_error(index));

@@ -1,5 +1,9 @@
 //! MySQL's rules for the columns that a foreign key uses.
 
+use node_error_codes::{
+    ER_CHECK_CONSTRAINT_CLAUSE_USING_FK_REFER_ACTION_COLUMN, ER_FK_COLUMN_CANNOT_CHANGE,
+    ER_FK_COLUMN_CANNOT_CHANGE_CHILD,
+};
 use node_sql_catalog::catalog::ReferencingForeignKey;
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -71,8 +75,11 @@ pub(super) fn check_added_fulltext_indexes(old: &TableDef, new: &TableDef) -> Sq
 fn cannot_change_error(column: &str, key: &ForeignKey, child: Option<&TableDef>) -> SqlError {
     let text = format!("Cannot change column '{column}': used in a foreign key constraint '{}'", key.name);
     match child {
-        Some(child) => SqlError::new(1833, format!("{text} of table '{}.{}'", child.database, child.name)),
-        None => SqlError::new(1832, text),
+        Some(child) => SqlError::new(
+            ER_FK_COLUMN_CANNOT_CHANGE_CHILD,
+            format!("{text} of table '{}.{}'", child.database, child.name),
+        ),
+        None => SqlError::new(ER_FK_COLUMN_CANNOT_CHANGE, text),
     }
 }
 
@@ -90,7 +97,7 @@ pub(super) fn check_constraints_allow_actions(table: &TableDef, key: &ForeignKey
                 "Column '{column}' cannot be used in a check constraint '{}': needed in a foreign key constraint '{}' referential action.",
                 check.name, key.name
             );
-            return Err(SqlError::new(3823, text));
+            return Err(SqlError::new(ER_CHECK_CONSTRAINT_CLAUSE_USING_FK_REFER_ACTION_COLUMN, text));
         }
     }
     Ok(())

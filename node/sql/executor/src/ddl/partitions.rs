@@ -2,6 +2,18 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_BLOB_FIELD_IN_PART_FUNC_ERROR, ER_COALESCE_ONLY_ON_HASH_PARTITION, ER_COALESCE_PARTITION_NO_PARTITION,
+    ER_CONSECUTIVE_REORG_PARTITIONS, ER_DROP_LAST_PARTITION, ER_DROP_PARTITION_NON_EXISTENT,
+    ER_FIELD_NOT_FOUND_PART_ERROR, ER_FIELD_TYPE_NOT_ALLOWED_AS_PARTITION_FIELD,
+    ER_FOREIGN_KEY_ON_PARTITIONED, ER_MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR, ER_NULL_IN_VALUES_LESS_THAN,
+    ER_ONLY_ON_RANGE_LIST_PARTITION, ER_PARTITION_COLUMN_LIST_ERROR, ER_PARTITION_FUNC_NOT_ALLOWED_ERROR,
+    ER_PARTITION_MAXVALUE_ERROR, ER_PARTITION_MGMT_ON_NONPARTITIONED, ER_PARTITION_NO_TEMPORARY,
+    ER_PARTITION_REQUIRES_VALUES_ERROR, ER_PARTITION_WRONG_VALUES_ERROR, ER_PARTITIONS_MUST_BE_DEFINED_ERROR,
+    ER_RANGE_NOT_INCREASING_ERROR, ER_REORG_HASH_ONLY_ON_SAME_NO, ER_REORG_OUTSIDE_RANGE,
+    ER_SAME_NAME_PARTITION, ER_TOO_MANY_PARTITIONS_ERROR, ER_UNIQUE_KEY_NEED_ALL_FIELDS_IN_PF,
+    ER_VALUES_IS_NOT_INT_TYPE_ERROR, ER_WRONG_EXPR_IN_PARTITION_FUNC_ERROR, ER_WRONG_TYPE_COLUMN_VALUE_ERROR,
+};
 use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::schema::partitions::{
     any_partition_predicate, partitioning_columns, predicate_for_names,
@@ -32,12 +44,19 @@ use crate::rows::delete_row;
 
 /// Returns error 1505: the table is not partitioned.
 pub(super) fn not_partitioned_error() -> SqlError {
-    SqlError::new(1505, "Partition management on a not partitioned table is not possible")
+    SqlError::new(
+        ER_PARTITION_MGMT_ON_NONPARTITIONED,
+        "Partition management on a not partitioned table is not possible",
+    )
 }
 
 fn wrong_partition_type_error(what: &str, kinds: &str) -> SqlError {
     SqlError::new(
-        if kinds == "RANGE/LIST" { 1512 } else { 1509 },
+        if kinds == "RANGE/LIST" {
+            ER_ONLY_ON_RANGE_LIST_PARTITION
+        } else {
+            ER_COALESCE_ONLY_ON_HASH_PARTITION
+        },
         format!("{what} PARTITION can only be used on {kinds} partitions"),
     )
 }
@@ -49,7 +68,8 @@ pub(super) fn needs_row_validation(change: &PartitionChange) -> bool {
 
 /// Returns the sorted positions of the named partitions.
 fn partition_positions(all: &Partitioning, names: &[String], what: &str) -> SqlResult<Vec<usize>> {
-    let missing = || SqlError::new(1507, format!("Error in list of partitions to {what}"));
+    let missing =
+        || SqlError::new(ER_DROP_PARTITION_NON_EXISTENT, format!("Error in list of partitions to {what}"));
     let position = |name: &String| all.partitions.iter().position(|one| one.name.eq_ignore_ascii_case(name));
     let mut found = names.iter().map(position).collect::<Option<Vec<usize>>>().ok_or_else(missing)?;
     found.sort_unstable();
@@ -62,11 +82,14 @@ impl DdlExecutor<'_> {
     pub(super) fn normalize_partitions(&self, table: &mut TableDef) -> SqlResult<()> {
         let Some(mut all) = table.partitioning.clone() else { return Ok(()) };
         if table.temporary.is_some() {
-            return Err(SqlError::new(1562, "Cannot create temporary table with partitions"));
+            return Err(SqlError::new(
+                ER_PARTITION_NO_TEMPORARY,
+                "Cannot create temporary table with partitions",
+            ));
         }
         if !table.foreign_keys.is_empty() {
             let text = "Foreign keys are not yet supported in conjunction with partitioning";
-            return Err(SqlError::new(1506, text));
+            return Err(SqlError::new(ER_FOREIGN_KEY_ON_PARTITIONED, text));
         }
         let mut columns = self.validate_partition_columns(&all.rule, table)?;
         let types = comparison_columns(&all.rule, table);
@@ -77,13 +100,16 @@ impl DdlExecutor<'_> {
         let count: usize = all.partitions.iter().map(|partition| partition.subpartitions.len().max(1)).sum();
         if count > MAX_PARTITIONS {
             let text = "Too many partitions (including subpartitions) were defined";
-            return Err(SqlError::new(1499, text));
+            return Err(SqlError::new(ER_TOO_MANY_PARTITIONS_ERROR, text));
         }
         let mut names: Vec<String> = Vec::new();
         for name in all.partitions.iter().flat_map(|one| std::iter::once(&one.name).chain(&one.subpartitions))
         {
             if names.contains(&name.to_lowercase()) {
-                return Err(SqlError::new(1517, format!("Duplicate partition name {name}")));
+                return Err(SqlError::new(
+                    ER_SAME_NAME_PARTITION,
+                    format!("Duplicate partition name {name}"),
+                ));
             }
             names.push(name.to_lowercase());
         }
@@ -96,16 +122,16 @@ impl DdlExecutor<'_> {
                 (PartitionValues::LessThan(limit), PartitionMethod::Range) => {
                     if limit[0] == MAXVALUE && position != last {
                         let text = "MAXVALUE can only be used in last partition definition";
-                        return Err(SqlError::new(1481, text));
+                        return Err(SqlError::new(ER_PARTITION_MAXVALUE_ERROR, text));
                     }
                     let key = self.normalize_partition_values(limit, &types, &partition.name)?;
                     if limit.iter().any(|value| value == "NULL") {
                         let text = "Not allowed to use NULL value in VALUES LESS THAN";
-                        return Err(SqlError::new(1566, text));
+                        return Err(SqlError::new(ER_NULL_IN_VALUES_LESS_THAN, text));
                     }
                     if before.last().is_some_and(|before| *before >= key) {
                         let text = "VALUES LESS THAN value must be strictly increasing for each partition";
-                        return Err(SqlError::new(1493, text));
+                        return Err(SqlError::new(ER_RANGE_NOT_INCREASING_ERROR, text));
                     }
                     before.push(key);
                 }
@@ -114,7 +140,7 @@ impl DdlExecutor<'_> {
                         let key = self.normalize_partition_values(list, &types, &partition.name)?;
                         if before.contains(&key) {
                             let text = "Multiple definition of same constant in list partitioning";
-                            return Err(SqlError::new(1495, text));
+                            return Err(SqlError::new(ER_MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR, text));
                         }
                         before.push(key);
                     }
@@ -138,7 +164,7 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<Vec<String>> {
         let not_allowed = |name: &str| {
             let text = format!("Field '{name}' is of a not allowed type for this type of partitioning");
-            SqlError::new(1659, text)
+            SqlError::new(ER_FIELD_TYPE_NOT_ALLOWED_AS_PARTITION_FIELD, text)
         };
         let Some(expression) = &rule.expression else {
             let columns = partitioning_columns(rule, table);
@@ -146,7 +172,10 @@ impl DdlExecutor<'_> {
                 let Some(position) = table.column(name) else { return Err(unknown_partition_column_error()) };
                 match &table.columns[position].ty {
                     ty if rule.method == PartitionMethod::Key && ty.is_lob() => {
-                        return Err(SqlError::new(1502, "A BLOB field is not allowed in partition function"));
+                        return Err(SqlError::new(
+                            ER_BLOB_FIELD_IN_PART_FUNC_ERROR,
+                            "A BLOB field is not allowed in partition function",
+                        ));
                     }
                     _ if rule.method == PartitionMethod::Key => {}
                     ColumnType::Int { .. }
@@ -176,7 +205,7 @@ impl DdlExecutor<'_> {
             types.iter().zip(in_seconds).any(|(column, in_seconds)| is_timestamp(column) && !in_seconds);
         if columns.is_empty() || zoned && !is_column {
             let text = "Constant, random or timezone-dependent expressions in (sub)partitioning function are not allowed";
-            return Err(SqlError::new(1486, text));
+            return Err(SqlError::new(ER_WRONG_EXPR_IN_PARTITION_FUNC_ERROR, text));
         }
         let shared = Arc::new(TableDef { partitioning: None, ..table.clone() });
         let query = with_translate_context(&self.engine.context, self.catalog, |ctx| {
@@ -185,7 +214,10 @@ impl DdlExecutor<'_> {
         match &types[..] {
             _ if query.columns[0].ty.storage_class() == StorageClass::Integer => Ok(columns),
             [column] if is_column => Err(not_allowed(&column.name)),
-            _ => Err(SqlError::new(1491, "The PARTITION function returns the wrong type")),
+            _ => Err(SqlError::new(
+                ER_PARTITION_FUNC_NOT_ALLOWED_ERROR,
+                "The PARTITION function returns the wrong type",
+            )),
         }
     }
 
@@ -198,7 +230,10 @@ impl DdlExecutor<'_> {
         partition: &str,
     ) -> SqlResult<Vec<u8>> {
         if values.len() != types.len() {
-            return Err(SqlError::new(1653, "Inconsistency in usage of column lists for partitioning"));
+            return Err(SqlError::new(
+                ER_PARTITION_COLUMN_LIST_ERROR,
+                "Inconsistency in usage of column lists for partitioning",
+            ));
         }
         let mut key = Vec::new();
         for (value, column) in values.iter_mut().zip(types) {
@@ -209,9 +244,11 @@ impl DdlExecutor<'_> {
             let evaluated = self.engine.evaluate_default(value, self.catalog)?;
             if column.name.is_empty() && !matches!(evaluated, Value::Int(_) | Value::UInt(_) | Value::Null) {
                 let text = format!("VALUES value for partition '{partition}' must have type INT");
-                return Err(SqlError::new(1697, text));
+                return Err(SqlError::new(ER_VALUES_IS_NOT_INT_TYPE_ERROR, text));
             }
-            let wrong = |_| SqlError::new(1654, "Partition column values of incorrect type");
+            let wrong = |_| {
+                SqlError::new(ER_WRONG_TYPE_COLUMN_VALUE_ERROR, "Partition column values of incorrect type")
+            };
             let mut conversion = ColumnConverter {
                 strict: true,
                 row: 1,
@@ -273,7 +310,7 @@ impl DdlExecutor<'_> {
             PartitionChange::AddCount(_) if !counted => {
                 let text =
                     format!("For {} partitions each partition must be defined", new.rule.method.name());
-                return Err(SqlError::new(1492, text));
+                return Err(SqlError::new(ER_PARTITIONS_MUST_BE_DEFINED_ERROR, text));
             }
             PartitionChange::AddCount(count) => {
                 new.partitions.extend(numbered_partitions(new.partitions.len(), *count));
@@ -282,7 +319,10 @@ impl DdlExecutor<'_> {
                 return Err(wrong_partition_type_error("COALESCE", "HASH/KEY"));
             }
             PartitionChange::Coalesce(0) => {
-                return Err(SqlError::new(1515, "At least one partition must be coalesced"));
+                return Err(SqlError::new(
+                    ER_COALESCE_PARTITION_NO_PARTITION,
+                    "At least one partition must be coalesced",
+                ));
             }
             PartitionChange::Coalesce(count) if *count >= new.partitions.len() => {
                 return Err(all_partitions_removed_error());
@@ -311,13 +351,13 @@ impl DdlExecutor<'_> {
         let (first, end) = (from[0], from[0] + from.len());
         if from.last() != Some(&(end - 1)) {
             let text = "When reorganizing a set of partitions they must be in consecutive order";
-            return Err(SqlError::new(1519, text));
+            return Err(SqlError::new(ER_CONSECUTIVE_REORG_PARTITIONS, text));
         }
         if matches!(all.rule.method, PartitionMethod::Hash | PartitionMethod::Key) && into.len() != from.len()
         {
             let text =
                 "REORGANIZE PARTITION can only be used to reorganize partitions not to change their numbers";
-            return Err(SqlError::new(1510, text));
+            return Err(SqlError::new(ER_REORG_HASH_ONLY_ON_SAME_NO, text));
         }
         let last = all.partitions.len() == end;
         let limit = all.partitions[end - 1].values.clone();
@@ -330,7 +370,7 @@ impl DdlExecutor<'_> {
             let now = self.normalize_partition_values(&mut now, &types, "")?;
             if now < limit || now > limit && !last {
                 let text = "Reorganize of range partitions cannot change total ranges except for last partition where it can extend the range";
-                return Err(SqlError::new(1520, text));
+                return Err(SqlError::new(ER_REORG_OUTSIDE_RANGE, text));
             }
         }
         Ok(())
@@ -439,11 +479,14 @@ fn comparison_columns(rule: &PartitioningFunction, table: &TableDef) -> Vec<Colu
 }
 
 fn all_partitions_removed_error() -> SqlError {
-    SqlError::new(1508, "Cannot remove all partitions, use DROP TABLE instead")
+    SqlError::new(ER_DROP_LAST_PARTITION, "Cannot remove all partitions, use DROP TABLE instead")
 }
 
 fn unknown_partition_column_error() -> SqlError {
-    SqlError::new(1488, "Field in list of fields for partition function not found in table")
+    SqlError::new(
+        ER_FIELD_NOT_FOUND_PART_ERROR,
+        "Field in list of fields for partition function not found in table",
+    )
 }
 
 /// Returns the error for a VALUES clause that does not match the partitioning type.
@@ -457,10 +500,13 @@ fn wrong_partition_values_error(values: &PartitionValues, kind: PartitionMethod)
                 "Syntax error: {} PARTITIONING requires definition of VALUES {clause} for each partition",
                 kind.name()
             );
-            return SqlError::new(1479, text);
+            return SqlError::new(ER_PARTITION_REQUIRES_VALUES_ERROR, text);
         }
     };
-    SqlError::new(1480, format!("Only {of} PARTITIONING can use VALUES {clause} in partition definition"))
+    SqlError::new(
+        ER_PARTITION_WRONG_VALUES_ERROR,
+        format!("Only {of} PARTITIONING can use VALUES {clause} in partition definition"),
+    )
 }
 
 /// Fails with 1503 if a unique key lacks a partitioning column, because duplicates could then land in
@@ -476,7 +522,7 @@ fn check_unique_keys_include_columns(table: &TableDef, columns: &[String]) -> Sq
             let text = format!(
                 "A {kind} must include all columns in the table's partitioning function (prefixed columns are not considered)."
             );
-            return Err(SqlError::new(1503, text));
+            return Err(SqlError::new(ER_UNIQUE_KEY_NEED_ALL_FIELDS_IN_PF, text));
         }
     }
     Ok(())

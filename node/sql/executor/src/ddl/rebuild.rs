@@ -5,6 +5,7 @@ mod mysql_equivalence;
 
 use std::sync::Arc;
 
+use node_error_codes::ER_INVALID_USE_OF_NULL;
 use node_schema_change::RowBatches;
 use node_sql_catalog::plan::Query;
 use node_sql_types::charset::Charset;
@@ -202,7 +203,7 @@ impl DdlExecutor<'_> {
         {
             return Ok(current_time(&column.ty, self.now_micros, self.zone));
         }
-        let error = SqlError::new(1138, "Invalid use of NULL value");
+        let error = SqlError::new(ER_INVALID_USE_OF_NULL, "Invalid use of NULL value");
         if self.strict {
             return Err(error);
         }

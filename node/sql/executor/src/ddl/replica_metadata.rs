@@ -1,5 +1,6 @@
 //! Catalog rows that the writer publishes for replicas: its write forwarding address, and injected faults.
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_catalog::replica_fault::encode_replica_fault;
 use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -20,12 +21,12 @@ impl DdlExecutor<'_> {
     /// Publishes an injected fault to the replicas.
     pub(crate) fn inject_replica_fault(&mut self, fault: &ReplicaFault) -> SqlResult<()> {
         if self.host.multi_master() {
-            return Err(SqlError::new(1105, "A multi-master cluster has no read replicas"));
+            return Err(SqlError::new(ER_UNKNOWN_ERROR, "A multi-master cluster has no read replicas"));
         }
         let replicas = self.host.replicas();
         let known = |name: &String| replicas.iter().any(|replica| replica.server_id == *name);
         if let Some(name) = fault.replica.as_ref().filter(|name| !known(name)) {
-            return Err(SqlError::new(1105, format!("There is no replica '{name}'")));
+            return Err(SqlError::new(ER_UNKNOWN_ERROR, format!("There is no replica '{name}'")));
         }
         let row = encode_replica_fault(fault)?;
         self.transaction(|executor, txn| {

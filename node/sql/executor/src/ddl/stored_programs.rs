@@ -1,6 +1,10 @@
 //! CREATE, ALTER and DROP for stored procedures, functions and triggers.
 
 use node_binlog_store::is_logging;
+use node_error_codes::{
+    ER_BINLOG_CREATE_ROUTINE_NEED_SUPER, ER_BINLOG_UNSAFE_ROUTINE, ER_REFERENCED_TRG_DOES_NOT_EXIST,
+    ER_SP_ALREADY_EXISTS, ER_TRG_ALREADY_EXISTS,
+};
 use node_schema_change::check_not_changing;
 use node_sql_parser::parse_characteristics;
 use node_sql_types::accounts::{GrantLevel, Privileges};
@@ -24,7 +28,7 @@ fn check_safe_function(declared: &RoutineCharacteristics) -> SqlResult<()> {
     let text = format!(
         "This function has none of DETERMINISTIC, NO SQL, or READS SQL DATA in its declaration and binary logging is enabled {TRUST_ADVICE}"
     );
-    Err(SqlError::new(1418, text))
+    Err(SqlError::new(ER_BINLOG_UNSAFE_ROUTINE, text))
 }
 
 impl DdlExecutor<'_> {
@@ -46,7 +50,7 @@ impl DdlExecutor<'_> {
         }
         let text =
             format!("You do not have the SUPER privilege and binary logging is enabled {TRUST_ADVICE}");
-        Err(SqlError::new(1419, text))
+        Err(SqlError::new(ER_BINLOG_CREATE_ROUTINE_NEED_SUPER, text))
     }
 
     pub(super) fn create_routine(&mut self, routine: &Routine, if_not_exists: bool) -> SqlResult<()> {
@@ -71,7 +75,7 @@ impl DdlExecutor<'_> {
         }
         let kind = if function { "FUNCTION" } else { "PROCEDURE" };
         self.error_or_add_note(
-            SqlError::new(1304, format!("{kind} {} already exists", routine.name)),
+            SqlError::new(ER_SP_ALREADY_EXISTS, format!("{kind} {} already exists", routine.name)),
             if_not_exists,
         )
     }
@@ -156,7 +160,7 @@ impl DdlExecutor<'_> {
                         let text = format!(
                             "Referenced trigger '{name}' for the given action time and event type does not exist."
                         );
-                        SqlError::new(3011, text)
+                        SqlError::new(ER_REFERENCED_TRG_DOES_NOT_EXIST, text)
                     };
                     table.triggers.iter().position(same).ok_or_else(missing)? + usize::from(*follows)
                 }
@@ -167,7 +171,10 @@ impl DdlExecutor<'_> {
             Ok(false)
         })?;
         if exists {
-            self.error_or_add_note(SqlError::new(1359, "Trigger already exists"), if_not_exists)
+            self.error_or_add_note(
+                SqlError::new(ER_TRG_ALREADY_EXISTS, "Trigger already exists"),
+                if_not_exists,
+            )
         } else {
             Ok(())
         }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use node_error_codes::{ER_NO_DEFAULT_FOR_FIELD, ER_REPLACE_INACCESSIBLE_ROWS};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{
@@ -214,8 +215,10 @@ impl DmlExecutor<'_> {
                 Ok(implicit_default(&column.ty))
             }
             None => self.default_value(column, state.row_number, strict).map_err(|error| {
-                let through =
-                    insert.write_filter.as_ref().filter(|it| error.code == 1364 && !it.is_partition_list);
+                let through = insert
+                    .write_filter
+                    .as_ref()
+                    .filter(|it| error.code == ER_NO_DEFAULT_FOR_FIELD && !it.is_partition_list);
                 through.map_or(error, |it| {
                     SqlError::no_default_for_view_field(&it.view.database, &it.view.table)
                 })
@@ -492,7 +495,7 @@ impl DmlExecutor<'_> {
             && !self.is_visible(filter, key)?
         {
             let text = "REPLACE cannot be executed as it requires deleting rows that are not in the view";
-            return Err(SqlError::new(3059, text));
+            return Err(SqlError::new(ER_REPLACE_INACCESSIBLE_ROWS, text));
         }
         let stays = is_in_place && is_same_row(&old, row);
         Ok(!stays && self.delete_row(table, (key, &old), false)?)

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::atomic;
 
+use node_error_codes::{ER_WARN_NULL_TO_NOTNULL, ER_WARN_TOO_FEW_RECORDS, ER_WARN_TOO_MANY_RECORDS};
 use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{Insert, InsertRow};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -50,7 +51,10 @@ impl DmlExecutor<'_> {
             self.evaluate_and_insert_row(insert, row, values, state)?;
             if row_fields.len().cmp(&fields.len()) == Ordering::Greater {
                 let text = "was truncated; it contained more data than there were input columns";
-                self.warn(SqlError::new(1262, format!("Row {} {text}", state.row_number)));
+                self.warn(SqlError::new(
+                    ER_WARN_TOO_MANY_RECORDS,
+                    format!("Row {} {text}", state.row_number),
+                ));
             }
         }
         Ok(())
@@ -60,7 +64,7 @@ impl DmlExecutor<'_> {
     pub(super) fn warn_missing_fields(&self, state: &InsertState) {
         for _ in 0..state.file.as_ref().map_or(0, |file| file.missing) {
             let text = format!("Row {} doesn't contain data for all columns", state.row_number);
-            self.warn(SqlError::new(1261, text));
+            self.warn(SqlError::new(ER_WARN_TOO_FEW_RECORDS, text));
         }
     }
 
@@ -74,6 +78,10 @@ impl DmlExecutor<'_> {
         let name = &column.name;
         let text =
             format!("Column set to default value; NULL supplied to NOT NULL column '{name}' at row {row}");
-        self.fail_or_warn(SqlError::new(1263, text), strict, super::null_replacement(column))
+        self.fail_or_warn(
+            SqlError::new(ER_WARN_NULL_TO_NOTNULL, text),
+            strict,
+            super::null_replacement(column),
+        )
     }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use node_error_codes::ER_KEY_NOT_FOUND;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::Value;
@@ -32,7 +33,7 @@ impl DmlExecutor<'_> {
         let Some(before) = before else {
             return self.insert_replicated_row(table, after.unwrap_or_default());
         };
-        let missing = || SqlError::new(1032, format!("Can't find record in '{}'", table.name));
+        let missing = || SqlError::new(ER_KEY_NOT_FOUND, format!("Can't find record in '{}'", table.name));
         let key = self.find_replicated_row(table, &before, last_found)?.ok_or_else(missing)?;
         let old = self.read_old_row(table, &key, None)?.ok_or_else(missing)?;
         let Some(after) = after else {

@@ -1,5 +1,6 @@
 //! Parses the search string of MATCH ... AGAINST.
 
+use node_error_codes::ER_PARSE_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_tables::fulltext::{TokenizerOptions, words};
 
@@ -122,7 +123,7 @@ impl BooleanModeParser {
 
     fn unexpected(&mut self) -> SqlError {
         let found = self.peek().map_or_else(|| "$end".to_owned(), |ch| format!("'{ch}'"));
-        SqlError::new(1064, format!("syntax error, unexpected {found}"))
+        SqlError::new(ER_PARSE_ERROR, format!("syntax error, unexpected {found}"))
     }
 
     fn parse_terms(&mut self) -> SqlResult<SearchTerms> {
@@ -146,7 +147,7 @@ impl BooleanModeParser {
         if self.skip('(') {
             self.depth += 1;
             if self.depth > DEPTH_MAX {
-                return Err(SqlError::new(1064, "syntax error, memory exhausted"));
+                return Err(SqlError::new(ER_PARSE_ERROR, "syntax error, memory exhausted"));
             }
             let group = self.parse_terms()?;
             self.depth -= 1;

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
+use node_error_codes::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT};
 use node_sql_catalog::catalog::{Catalog, TableStats};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::status;
@@ -188,7 +189,8 @@ server innodb_rwlock_sx_os_waits 0
 const DISABLED_METRIC: &str = "dml_reads";
 
 /// Metrics that count the statements that failed with an error code.
-const ERROR_METRICS: [(&str, u16); 2] = [("lock_deadlocks", 1213), ("lock_timeouts", 1205)];
+const ERROR_METRICS: [(&str, u16); 2] =
+    [("lock_deadlocks", ER_LOCK_DEADLOCK), ("lock_timeouts", ER_LOCK_WAIT_TIMEOUT)];
 
 /// Returns the rows of `information_schema.INNODB_METRICS`.
 pub(super) fn metrics(system_table: &TableDef, ctx: &SessionContext) -> Vec<Vec<Value>> {

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_RESIGNAL_WITHOUT_ACTIVE_HANDLER, ER_SIGNAL_EXCEPTION, ER_SIGNAL_NOT_FOUND, ER_SIGNAL_WARN,
+    ER_WRONG_VALUE_FOR_VAR,
+};
 use node_sql_parser::stored_program::Signal;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 
@@ -15,8 +19,11 @@ impl Interpreter<'_, '_> {
 
     pub(super) fn resignal(&mut self, signal: Option<&Signal>) -> SqlResult<(SqlError, WarningLevel)> {
         let text = "RESIGNAL when handler not active";
-        let HandledCondition { condition: handled, level, .. } =
-            self.handled.last().cloned().ok_or_else(|| SqlError::new(1645, text))?;
+        let HandledCondition { condition: handled, level, .. } = self
+            .handled
+            .last()
+            .cloned()
+            .ok_or_else(|| SqlError::new(ER_RESIGNAL_WITHOUT_ACTIVE_HANDLER, text))?;
         let mut error = handled.clone();
         if let Some(signal) = signal {
             error = self.build_condition(signal, Some(error))?;
@@ -41,14 +48,15 @@ impl Interpreter<'_, '_> {
     /// Builds the condition that SIGNAL raises, or applies RESIGNAL's changes to `before`.
     fn build_condition(&mut self, signal: &Signal, before: Option<SqlError>) -> SqlResult<SqlError> {
         let signals = before.is_none();
-        let mut error =
-            before.unwrap_or_else(|| SqlError::new(1644, "Unhandled user-defined exception condition"));
+        let mut error = before.unwrap_or_else(|| {
+            SqlError::new(ER_SIGNAL_EXCEPTION, "Unhandled user-defined exception condition")
+        });
         if let Some(state) = &signal.state {
             error.sqlstate = state.clone().into();
             let (code, kind) = match state.get(..2) {
-                Some("01") => (1642, "warning"),
-                Some("02") => (1643, "not found"),
-                _ => (1644, "exception"),
+                Some("01") => (ER_SIGNAL_WARN, "warning"),
+                Some("02") => (ER_SIGNAL_NOT_FOUND, "not found"),
+                _ => (ER_SIGNAL_EXCEPTION, "exception"),
             };
             error.code = code;
             if signals {
@@ -59,8 +67,12 @@ impl Interpreter<'_, '_> {
         for (name, piece) in &signal.items {
             let value = self.evaluate(piece)?;
             let shown = value.display().unwrap_or_else(|| "NULL".to_owned());
-            let wrong =
-                || SqlError::new(1231, format!("Variable '{name}' can't be set to the value of '{shown}'"));
+            let wrong = || {
+                SqlError::new(
+                    ER_WRONG_VALUE_FOR_VAR,
+                    format!("Variable '{name}' can't be set to the value of '{shown}'"),
+                )
+            };
             if value.is_null() {
                 return Err(wrong());
             }

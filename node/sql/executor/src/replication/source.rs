@@ -14,6 +14,11 @@ use mysql_common::packets::{GnoInterval, Sid};
 use node_api::replication::{LogCoordinates, SourceConnection, SourceTls};
 use node_binlog::{Gtid, SourceId};
 use node_binlog_store::Progress;
+use node_error_codes::{
+    CR_CONN_HOST_ERROR, CR_SERVER_LOST, ER_NET_PACKET_TOO_LARGE, ER_NETWORK_READ_EVENT_CHECKSUM_FAILURE,
+    ER_NOT_SUPPORTED_YET, ER_REPLICA_FATAL_ERROR, ER_SERVER_SOURCE_FATAL_ERROR_READING_BINLOG,
+    ER_SLAVE_RELAY_LOG_READ_FAILURE, ER_SOURCE_FATAL_ERROR_READING_BINLOG,
+};
 use node_locks::Mutex;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use node_sql_catalog::context::InstanceState;
@@ -26,7 +31,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The queue has this many slots, and an event takes one for each `SLOT_BYTES` that it starts.
 const QUEUE_SLOTS: usize = 1024;
 const SLOT_BYTES: usize = 32 << 10;
-const ER_FATAL_REPLICA_ERROR: u16 = 13117;
 
 /// What has interrupted replication.
 #[derive(Debug)]
@@ -50,29 +54,33 @@ impl From<mysql::Error> for Failure {
         match error {
             // A former writer of this cluster may take the connection over until it notices its demotion.
             mysql::Error::MySqlError(error)
-                if error.code == 1236 && !error.message.contains("same server_uuid") =>
+                if error.code == ER_SOURCE_FATAL_ERROR_READING_BINLOG
+                    && !error.message.contains("same server_uuid") =>
             {
                 let text = format!(
                     "Got fatal error 1236 from source when reading data from binary log: '{}'",
                     error.message
                 );
-                Failure::Source(SqlError::new(13114, text))
+                Failure::Source(SqlError::new(ER_SERVER_SOURCE_FATAL_ERROR_READING_BINLOG, text))
             }
             mysql::Error::MySqlError(error) => Failure::Connection(SqlError::new(error.code, error.message)),
-            other => Failure::Connection(SqlError::new(2003, format!("Can't read from the source: {other}"))),
+            other => Failure::Connection(SqlError::new(
+                CR_CONN_HOST_ERROR,
+                format!("Can't read from the source: {other}"),
+            )),
         }
     }
 }
 
 pub(crate) fn damaged_event(reason: impl std::fmt::Display) -> SqlError {
     SqlError::new(
-        1594,
+        ER_SLAVE_RELAY_LOG_READ_FAILURE,
         format!("Could not parse an event of the source, whose binary log may be corrupted: {reason}"),
     )
 }
 
 pub(crate) fn unsupported_event(what: &str, advice: &str) -> SqlError {
-    SqlError::new(1235, format!("Borealis cannot replicate {what}. {advice}"))
+    SqlError::new(ER_NOT_SUPPORTED_YET, format!("Borealis cannot replicate {what}. {advice}"))
 }
 
 /// Runs code of the decoder, which panics on some malformed events.
@@ -128,7 +136,7 @@ impl SourceStream {
             connection.query_first("SELECT @@server_uuid, @@server_id, @@timestamp")?.unwrap_or_default();
         let clock = (Duration::try_from_secs_f64(seconds).unwrap_or_default(), Instant::now());
         let own_uuid = volume_id(instance);
-        let refuse = |text: String| Err(Failure::Source(SqlError::new(ER_FATAL_REPLICA_ERROR, text)));
+        let refuse = |text: String| Err(Failure::Source(SqlError::new(ER_REPLICA_FATAL_ERROR, text)));
         if uuid == own_uuid {
             return refuse(
                 "Fatal error: the source and the replica have equal MySQL server UUIDs".to_owned(),
@@ -192,7 +200,7 @@ impl EventReceiver {
     }
 
     fn forward_event(&self, stream: &mut BinlogStream) -> Result<(), Failure> {
-        let closed = || Failure::Connection(SqlError::new(2013, "Lost connection to the source"));
+        let closed = || Failure::Connection(SqlError::new(CR_SERVER_LOST, "Lost connection to the source"));
         let event = stream.next().ok_or_else(closed)??;
         let end = event.header().log_pos().into();
         let has_checksum =
@@ -202,7 +210,7 @@ impl EventReceiver {
             let text = format!(
                 "Replication event checksum verification failed for the event that ends at position {end}"
             );
-            return Err(Failure::Source(SqlError::new(1743, text)));
+            return Err(Failure::Source(SqlError::new(ER_NETWORK_READ_EVENT_CHECKSUM_FAILURE, text)));
         }
         self.record_receipt(&event, end).map_err(damaged_event)?;
         if event.header().event_type() != Ok(EventType::TRANSACTION_PAYLOAD_EVENT) {
@@ -248,7 +256,7 @@ impl EventReceiver {
                 "Got a packet bigger than 'replica_max_allowed_packet' bytes: the event that ends at position {end} \
                  has {size} bytes, and the limit is {limit}"
             );
-            return Err(Failure::Source(SqlError::new(1153, text)));
+            return Err(Failure::Source(SqlError::new(ER_NET_PACKET_TOO_LARGE, text)));
         }
         let padding = std::iter::repeat_with(|| SourceMessage::Padding).take(size as usize / SLOT_BYTES);
         std::iter::once(SourceMessage::Event(Box::new(event), end))

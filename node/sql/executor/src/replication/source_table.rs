@@ -9,6 +9,7 @@ use mysql_common::binlog::events::{OptionalMetaExtractor, RowsEventData, TableMa
 use mysql_common::constants::ColumnType as WireType;
 use mysql_common::io::ParseBuf;
 use node_binlog::column_layout;
+use node_error_codes::ER_SERVER_REPLICA_CONVERSION_FAILED;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -97,7 +98,7 @@ impl SourceTable {
                         table.name,
                         describe_type(source)
                     );
-                    return Err(SqlError::new(13146, text));
+                    return Err(SqlError::new(ER_SERVER_REPLICA_CONVERSION_FAILED, text));
                 }
             }
             let is_numeric = matches!(source.0, "integer" | "float" | "decimal" | "year");

@@ -5,6 +5,7 @@ use mysql_common::binlog::jsonb::{JsonContainer, JsonDom, JsonNumber as WireNumb
 use mysql_common::binlog::value::BinlogValue;
 use mysql_common::constants::ColumnType as WireType;
 use mysql_common::io::ParseBuf;
+use node_error_codes::ER_INVALID_CHARACTER_STRING;
 use node_sql_types::charset::decode_exactly;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -42,7 +43,7 @@ impl SourceColumn {
                 let charset = collation.info().charset;
                 let invalid = || {
                     SqlError::new(
-                        1300,
+                        ER_INVALID_CHARACTER_STRING,
                         format!("Invalid {charset} character string for column '{}'", column.name),
                     )
                 };

@@ -1,5 +1,6 @@
 //! `mysql.rds_configuration`. Its one setting is a catalog row, so all instances see it and it survives a failover.
 
+use node_error_codes::ER_WRONG_VALUE_FOR_VAR;
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::variables::GlobalVariables;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -31,7 +32,10 @@ impl RdsConfiguration {
             }
             _ => {
                 let range = format!("must be NULL or between 1 and {BINLOG_RETENTION_HOURS_MAX}");
-                Err(SqlError::new(1231, format!("'{BINLOG_RETENTION}' {range}, not '{text}'")))
+                Err(SqlError::new(
+                    ER_WRONG_VALUE_FOR_VAR,
+                    format!("'{BINLOG_RETENTION}' {range}, not '{text}'"),
+                ))
             }
         }
     }

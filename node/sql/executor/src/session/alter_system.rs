@@ -1,5 +1,6 @@
 //! Executes ALTER SYSTEM: Aurora's fault injection queries, and the statements that add and end fault rules.
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, InjectedFault};
@@ -38,7 +39,7 @@ impl Session {
             for name in host.wait_for_other_instances(&self.interrupt.kill) {
                 let text =
                     format!("The statement takes effect on {name} only when that instance has caught up");
-                self.context.session.lock().warn(WarningLevel::Warning, 1105, text);
+                self.context.session.lock().warn(WarningLevel::Warning, ER_UNKNOWN_ERROR, text);
             }
         }
         Ok(())
@@ -46,7 +47,7 @@ impl Session {
 
     fn add_fault_rule(&self, rule: &FaultRule) -> SqlResult<()> {
         let (host, view) = (&self.context.instance.host, self.schema_view().without_temporary_tables());
-        let refuse = |text: &str| Err(SqlError::new(1105, text));
+        let refuse = |text: &str| Err(SqlError::new(ER_UNKNOWN_ERROR, text));
         if !host.all_instances_support_format(FAULT_RULES)? {
             return Err(SqlError::unsupported("fault rules until all instances are upgraded"));
         }
@@ -83,7 +84,7 @@ impl Session {
             if stored.hits() == 0 {
                 self.context.session.lock().warn(
                     WarningLevel::Warning,
-                    1105,
+                    ER_UNKNOWN_ERROR,
                     format!("This rule never fired: {}", stored.rule),
                 );
             }

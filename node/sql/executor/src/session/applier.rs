@@ -14,6 +14,7 @@ use mysql_common::binlog::events::{Event, EventData, GtidEvent, QueryEvent, Rows
 use node_api::replication::{ApplierTask, LogCoordinates};
 use node_binlog::{Change, Gtid, GtidSet, Origin, ReplicatedTransaction, SourceIdentity, SourceStatement};
 use node_binlog_store::{Progress, TransactionFingerprint, add_unlogged_gtids, is_logging};
+use node_error_codes::{ER_SLAVE_INCIDENT, ER_SLAVE_RELAY_LOG_READ_FAILURE};
 use node_locks::memory_budget;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -271,7 +272,7 @@ impl<'a> Applier<'a> {
                     "The incident LOST_EVENTS occurred on the source. Message: {}",
                     incident.message()
                 );
-                Err(SqlError::new(1590, text))
+                Err(SqlError::new(ER_SLAVE_INCIDENT, text))
             }
             Some(
                 EventData::IntvarEvent(_)
@@ -359,7 +360,7 @@ impl<'a> Applier<'a> {
     fn current(&mut self) -> SqlResult<&mut SourceTransaction> {
         let text =
             "The position is inside a transaction. Set the source again, with the position of a GTID event";
-        self.transaction.as_mut().ok_or_else(|| SqlError::new(1594, text))
+        self.transaction.as_mut().ok_or_else(|| SqlError::new(ER_SLAVE_RELAY_LOG_READ_FAILURE, text))
     }
 
     /// Advances the progress past a transaction.

@@ -5,6 +5,10 @@ use std::time::{Duration, Instant};
 
 use node_binlog::{DumpRequest, DumpStart, EventDescription, FIRST_POSITION, file_name, parse_file_name};
 use node_binlog_store::{BinaryLog, LogReader, PurgeLimit};
+use node_error_codes::{
+    ER_ERROR_WHEN_EXECUTING_COMMAND, ER_MALFORMED_PACKET, ER_SOURCE_FATAL_ERROR_READING_BINLOG,
+    ER_UNKNOWN_ERROR, ER_UNKNOWN_TARGET_BINLOG,
+};
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::log_position::{LogPosition, PositionRequest};
 use node_sql_catalog::plan::BinaryLogChange;
@@ -18,7 +22,6 @@ use crate::connection::BindValues;
 
 /// How often a reader at the end of the log looks for new commits.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
-const FATAL_READ_ERROR: u16 = 1236;
 
 /// Receives the events of a dump.
 pub trait EventSink {
@@ -43,7 +46,7 @@ impl ReaderRegistration<'_> {
         }
         let text =
             "A replica with the same server_uuid/server_id as this replica has connected to the source";
-        Err(SqlError::new(FATAL_READ_ERROR, text))
+        Err(SqlError::new(ER_SOURCE_FATAL_ERROR_READING_BINLOG, text))
     }
 }
 
@@ -88,10 +91,10 @@ impl Session {
         self.binary_log()?.catch_up().map_err(|_| SqlError::disconnect())?;
         self.authorize_replica()?;
         let request = DumpRequest::decode(payload, by_gtid)
-            .ok_or_else(|| SqlError::new(1835, "Malformed communication packet."))?;
+            .ok_or_else(|| SqlError::new(ER_MALFORMED_PACKET, "Malformed communication packet."))?;
         let checksum = self.dump_option("binlog_checksum").ok_or_else(|| {
             SqlError::new(
-                FATAL_READ_ERROR,
+                ER_SOURCE_FATAL_ERROR_READING_BINLOG,
                 "Events have checksums. Set @source_binlog_checksum if the client can handle them",
             )
         })?;
@@ -104,7 +107,11 @@ impl Session {
         readers.fetch_sub(1, Relaxed);
         // Clients give up after an error, but reconnect after a lost connection.
         result.map_err(|error| {
-            if matches!(error.code, FATAL_READ_ERROR | 1105) { error } else { SqlError::disconnect() }
+            if matches!(error.code, ER_SOURCE_FATAL_ERROR_READING_BINLOG | ER_UNKNOWN_ERROR) {
+                error
+            } else {
+                SqlError::disconnect()
+            }
         })
     }
 
@@ -194,8 +201,8 @@ impl Session {
             ShowBinaryLog::Events { file, position, rows } => {
                 let start = DumpStart::Position(file.clone(), FIRST_POSITION.max(*position));
                 self.show_events(&log, start, rows.clone(), row).map_err(|error| match error.code {
-                    FATAL_READ_ERROR => SqlError::new(
-                        1220,
+                    ER_SOURCE_FATAL_ERROR_READING_BINLOG => SqlError::new(
+                        ER_ERROR_WHEN_EXECUTING_COMMAND,
                         format!("Error when executing command SHOW BINLOG EVENTS: {}", error.message),
                     ),
                     _ => error,
@@ -257,7 +264,9 @@ impl Session {
             }
             BinaryLogChange::PurgeTo(name) => {
                 let file = log.files()?.into_iter().find(|file| parse_file_name(name) == Some(file.number));
-                let file = file.ok_or_else(|| SqlError::new(1373, "Target log not found in binlog index"))?;
+                let file = file.ok_or_else(|| {
+                    SqlError::new(ER_UNKNOWN_TARGET_BINLOG, "Target log not found in binlog index")
+                })?;
                 log.purge(PurgeLimit::BeforeFile(file.number))
             }
             BinaryLogChange::PurgeBefore(time) => {

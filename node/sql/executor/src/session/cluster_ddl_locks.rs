@@ -9,15 +9,13 @@ use std::collections::BTreeMap;
 
 use node_coordination::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_coordination::table_locks::MetadataLockSet;
+use node_error_codes::ER_GET_ERRNO;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::Ddl;
 use node_sql_types::error::{NO_EFFECT_WARNING, SqlResult, WarningLevel};
 use node_sql_types::schema::TableName;
 
 use super::Session;
-
-/// Error 1030, which includes a volume that refuses writes because its disks are full.
-pub(super) const ER_GET_ERRNO: u16 = 1030;
 
 impl Session {
     /// Locks the tables that a DDL statement changes on all instances. Returns `None` if the statement needs no

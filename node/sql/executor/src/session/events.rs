@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use node_error_codes::{
+    ER_EVENT_ENDS_BEFORE_STARTS, ER_EVENT_INTERVAL_NOT_POSITIVE_OR_TOO_BIG, ER_WRONG_VALUE,
+};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Ddl, EventChange, Query, ScheduleSpec};
 use node_sql_catalog::schema::event_schedule::EventDef;
@@ -110,16 +113,22 @@ impl Session {
         };
         let amount = self.query_scalar(amount, values)?.display();
         let Some(amount) = amount else {
-            return Err(SqlError::new(1525, "Incorrect INTERVAL value: 'NULL'"));
+            return Err(SqlError::new(ER_WRONG_VALUE, "Incorrect INTERVAL value: 'NULL'"));
         };
         if parse_interval(&amount, unit).is_none_or(|span| span.approximate_seconds() <= 0) {
-            return Err(SqlError::new(1542, "INTERVAL is either not positive or too big"));
+            return Err(SqlError::new(
+                ER_EVENT_INTERVAL_NOT_POSITIVE_OR_TOO_BIG,
+                "INTERVAL is either not positive or too big",
+            ));
         }
         let now = self.context.session.lock().statement.start_micros.div_euclid(1_000_000);
         let starts = starts.as_ref().map_or(Ok(now), |it| self.evaluate_time("STARTS", it, values))?;
         let ends = ends.as_ref().map(|it| self.evaluate_time("ENDS", it, values)).transpose()?;
         if ends.is_some_and(|ends| ends < starts) {
-            return Err(SqlError::new(1543, "ENDS is either invalid or before STARTS"));
+            return Err(SqlError::new(
+                ER_EVENT_ENDS_BEFORE_STARTS,
+                "ENDS is either invalid or before STARTS",
+            ));
         }
         Ok(Schedule::Every { amount, unit: unit.clone(), starts, ends })
     }
@@ -133,7 +142,7 @@ impl Session {
     ) -> SqlResult<i64> {
         let text = self.query_scalar(value, values)?.display().unwrap_or_else(|| "NULL".to_owned());
         let Some(local) = parse_datetime(&text) else {
-            return Err(SqlError::new(1525, format!("Incorrect {clause} value: '{text}'")));
+            return Err(SqlError::new(ER_WRONG_VALUE, format!("Incorrect {clause} value: '{text}'")));
         };
         let zone = self.context.session.lock().variables.zone();
         Ok(zone.local_to_utc(local).to_micros().div_euclid(1_000_000))

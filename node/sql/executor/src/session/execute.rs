@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use node_coordination::table_locks::MetadataLockMode;
+use node_error_codes::ER_NO_SUCH_THREAD;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::parameters::ParameterType;
@@ -119,7 +120,7 @@ impl Session {
             }
             Statement::Kill { connection, id } => {
                 let id = self.query_scalar(id, values)?;
-                let wrong = || SqlError::new(1094, format!("Unknown thread id: {}", id.text()));
+                let wrong = || SqlError::new(ER_NO_SUCH_THREAD, format!("Unknown thread id: {}", id.text()));
                 self.kill(id.text().parse().map_err(|_| wrong())?, *connection)?;
             }
             Statement::Checksum(file_requested) => return self.checksum(file_requested, sink),

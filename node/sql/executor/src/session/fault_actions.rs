@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_fault_rules::rules::StoredRule;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::{FaultAction, FaultRule, FaultTiming, InjectedFault};
@@ -13,7 +14,10 @@ use super::Session;
 const HANG_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn aborted_by_restart() -> SqlError {
-    SqlError::new(1105, "The last transaction was aborted due to Zero Downtime Restart. Please retry.")
+    SqlError::new(
+        ER_UNKNOWN_ERROR,
+        "The last transaction was aborted due to Zero Downtime Restart. Please retry.",
+    )
 }
 
 impl Session {

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use node_error_codes::ER_CONNECT_TO_FOREIGN_DATA_SOURCE;
 use node_sql_catalog::context::{SessionState, Warning};
 use node_sql_catalog::plan::{Ddl, Query, SetItem, Statement};
 use node_sql_catalog::session::forwarding::{
@@ -279,10 +280,10 @@ impl Session {
             &*self.store,
             TxnOptions { freshness, ..self.txn_options() },
         )?;
-        self.context
-            .instance
-            .host
-            .connect_to_writer(&address.ok_or_else(|| SqlError::new(1429, "There is no writer yet"))?)
+        self.context.instance.host.connect_to_writer(
+            &address
+                .ok_or_else(|| SqlError::new(ER_CONNECT_TO_FOREIGN_DATA_SOURCE, "There is no writer yet"))?,
+        )
     }
 
     fn forwarder(&mut self) -> SqlResult<&mut dyn WriteForwarder> {

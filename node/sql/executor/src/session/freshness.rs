@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{ER_GET_ERRNO, ER_PARSE_ERROR};
 use node_sql_catalog::plan::Statement;
 use node_sql_parser::ast::Show;
 use node_sql_types::error::SqlResult;
@@ -9,10 +10,7 @@ use node_sql_types::faults::InjectedFault;
 use node_store_api::row_store::ReadFreshness;
 
 use super::Session;
-use super::cluster_ddl_locks::ER_GET_ERRNO;
 use super::plan_cache::CachedPlan;
-
-const ER_PARSE_ERROR: u16 = 1064;
 
 impl Session {
     /// Returns the plan for an SQL text. A statement that uses no stored object, such as ROLLBACK or SHOW STATUS,

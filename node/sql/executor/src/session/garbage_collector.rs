@@ -4,14 +4,13 @@
 use std::thread;
 use std::time::Duration;
 
+use node_error_codes::ER_GET_ERRNO;
 use node_locks::Mutex;
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::SqlResult;
 
 use super::{Session, SessionManager};
 
-/// MySQL's error code for a write that the storage nodes refuse.
-const STORAGE_ERROR: u16 = 1030;
 const RETRIES_MAX: usize = 600;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -63,7 +62,7 @@ impl GarbageCollector {
 fn collect_with_retries(sessions: &SessionManager) -> SqlResult<()> {
     for _ in 0..RETRIES_MAX {
         match collect_once(sessions) {
-            Err(error) if error.code == STORAGE_ERROR && sessions.writable() => {
+            Err(error) if error.code == ER_GET_ERRNO && sessions.writable() => {
                 KillSignal::default().wait(RETRY_PAUSE);
             }
             result => return result,

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use node_error_codes::ER_PARSE_ERROR;
 use node_sql_catalog::performance_schema::{Digest, QueryLogEntry, StatementOutcome, digest};
 use node_sql_catalog::plan::InstrumentationChange;
 use node_sql_catalog::status::StatusCounter;
@@ -13,8 +14,6 @@ use super::plan_cache::CachedPlan;
 use super::{Session, now_micros};
 use crate::connection::BindValues;
 
-/// MySQL's error code for a syntax error.
-const ER_PARSE_ERROR: u16 = 1064;
 /// How many leading bytes of a statement are searched for passwords to mask. `performance_schema` stores less
 /// than this, so later bytes never appear there.
 const MEASURED_BYTES_MAX: usize = 2048;

@@ -1,6 +1,7 @@
 //! The KILL statement and its privilege checks.
 
 use node_coordination::cluster_locks::{KillOutcome, KillRequest};
+use node_error_codes::{ER_KILL_DENIED_ERROR, ER_NO_SUCH_THREAD};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::InstanceState;
 use node_sql_types::accounts::Privileges;
@@ -80,8 +81,12 @@ impl Session {
         };
         match outcome {
             KillOutcome::Killed => Ok(()),
-            KillOutcome::Denied => Err(SqlError::new(1095, format!("You are not owner of thread {id}"))),
-            KillOutcome::UnknownConnection => Err(SqlError::new(1094, format!("Unknown thread id: {id}"))),
+            KillOutcome::Denied => {
+                Err(SqlError::new(ER_KILL_DENIED_ERROR, format!("You are not owner of thread {id}")))
+            }
+            KillOutcome::UnknownConnection => {
+                Err(SqlError::new(ER_NO_SUCH_THREAD, format!("Unknown thread id: {id}")))
+            }
         }
     }
 }

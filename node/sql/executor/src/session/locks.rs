@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use node_coordination::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_error_codes::{ER_NOT_SUPPORTED_YET, ER_PARSE_ERROR};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Ddl, Statement};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
@@ -148,7 +149,7 @@ impl Session {
                 return Ok((local, Some(lock)));
             }
             let text = "LOCK TABLES blocks only sessions on this instance until all instances are upgraded";
-            self.context.session.lock().warn(WarningLevel::Warning, 1235, text);
+            self.context.session.lock().warn(WarningLevel::Warning, ER_NOT_SUPPORTED_YET, text);
         }
         let locks: Vec<(MetadataLockKey, MetadataLockMode)> = lock_set
             .modes
@@ -297,7 +298,7 @@ impl Session {
         if write {
             // A trigger that no longer parses fails when it runs, and must be droppable under LOCK TABLES.
             let triggers = match view.triggers(table) {
-                Err(error) if error.code == 1064 => Arc::default(),
+                Err(error) if error.code == ER_PARSE_ERROR => Arc::default(),
                 triggers => triggers?,
             };
             for program in triggers.iter() {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 
+use node_error_codes::{ER_ACCESS_DENIED_ERROR, ER_SERVER_SHUTDOWN};
 use node_locks::Mutex;
 use node_sql_catalog::accounts::{Account, Accounts};
 use node_sql_catalog::catalog::Catalog;
@@ -84,10 +85,10 @@ impl SessionManager {
     ) -> SqlResult<Session> {
         let account = self.account(user, client_host).ok_or_else(|| {
             let text = format!("Access denied for user '{user}'@'{client_host}' (using password: YES)");
-            SqlError::new(1045, text)
+            SqlError::new(ER_ACCESS_DENIED_ERROR, text)
         })?;
         if self.instance.faults.tracer.is_down_for(user) {
-            return Err(SqlError::new(1053, "Server shutdown in progress"));
+            return Err(SqlError::new(ER_SERVER_SHUTDOWN, "Server shutdown in progress"));
         }
         let (account_name, rules) = (account.name.clone(), account.policy.clone());
         let mut session = self.create_session(connection_id, user, client_host, account)?;

@@ -11,6 +11,10 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use node_error_codes::{
+    ER_CAPACITY_EXCEEDED, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE,
+    ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_TIMEOUT, ER_TABLE_DEF_CHANGED,
+};
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::TableName;
@@ -25,7 +29,16 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const WARNINGS_MAX: usize = 10;
 
 /// The errors of a rebuild that do not depend on the rows: outages, conflicts and concurrent schema changes.
-const TRANSIENT_ERRORS: [u16; 8] = [1030, 1146, 1205, 1213, 1290, 1412, 3024, 3170];
+const TRANSIENT_ERRORS: [u16; 8] = [
+    ER_GET_ERRNO,
+    ER_NO_SUCH_TABLE,
+    ER_LOCK_WAIT_TIMEOUT,
+    ER_LOCK_DEADLOCK,
+    ER_OPTION_PREVENTS_STATEMENT,
+    ER_TABLE_DEF_CHANGED,
+    ER_QUERY_TIMEOUT,
+    ER_CAPACITY_EXCEEDED,
+];
 
 impl SessionManager {
     /// Starts a thread that rolls back the previous writer's unfinished schema changes and upgrades tables

@@ -3,6 +3,7 @@
 use mysql_common::binlog::events::QueryEvent;
 use node_binlog::StatementSettings;
 use node_binlog_store::Progress;
+use node_error_codes::{ER_PASSWORD_FORMAT, ER_UNKNOWN_COLLATION};
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::variables::AssignedValue;
@@ -127,7 +128,7 @@ impl Session {
             Err(_) if changes_ignored_table(&text, mode, &event.schema()) => {}
             // If the account exists, MySQL changes nothing and logs the password in place of its hash.
             Err(error)
-                if error.code == 1827
+                if error.code == ER_PASSWORD_FORMAT
                     && text.starts_with("CREATE USER IF NOT EXISTS")
                     && text.matches(" IDENTIFIED WITH ").count() == 1 => {}
             result => result?,
@@ -181,7 +182,8 @@ impl Session {
     ) -> SqlResult<Option<AccountName>> {
         let set = |name, value| self.set_replication_variable(name, value);
         let collation = |id| {
-            Collation::by_id(id).ok_or_else(|| SqlError::new(1273, format!("Unknown collation: '{id}'")))
+            Collation::by_id(id)
+                .ok_or_else(|| SqlError::new(ER_UNKNOWN_COLLATION, format!("Unknown collation: '{id}'")))
         };
         if let Some([client, connection, server]) = settings.collations {
             set("character_set_client", collation(client)?.info().charset.into())?;

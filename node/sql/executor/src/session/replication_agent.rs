@@ -9,6 +9,11 @@ use std::time::{Duration, Instant};
 use node_api::blue_green::{MONITOR_GRACE_PERIOD, Phase, Side};
 use node_api::replication::{ReplicationCommand, ReplicationError, ReplicationStatus};
 use node_binlog_store::Progress;
+use node_error_codes::{
+    ER_ERROR_DURING_COMMIT, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
+    ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT, ER_SERVER_SHUTDOWN,
+    ER_TABLE_DEF_CHANGED,
+};
 use node_sql_catalog::context::KillSignal;
 use node_sql_catalog::replication::{ApplierActivity, SourceRecord};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -177,7 +182,18 @@ impl SessionManager {
 /// Returns whether applying the same event again may succeed.
 fn is_transient(error: &SqlError) -> bool {
     error.retry_reason().is_some()
-        || matches!(error.code, 1030 | 1053 | 1180 | 1205 | 1213 | 1290 | 1317 | 1412 | 3024)
+        || matches!(
+            error.code,
+            ER_GET_ERRNO
+                | ER_SERVER_SHUTDOWN
+                | ER_ERROR_DURING_COMMIT
+                | ER_LOCK_WAIT_TIMEOUT
+                | ER_LOCK_DEADLOCK
+                | ER_OPTION_PREVENTS_STATEMENT
+                | ER_QUERY_INTERRUPTED
+                | ER_TABLE_DEF_CHANGED
+                | ER_QUERY_TIMEOUT
+        )
 }
 
 fn to_report(error: &SqlError, is_in_applier: bool) -> ReplicationError {

@@ -8,6 +8,11 @@ use node_api::replication::{
 use node_binlog::{FIRST_POSITION, GtidSet, file_name};
 use node_binlog_store::{Progress, add_unlogged_gtids};
 use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_error_codes::{
+    ER_CANT_SET_GTID_PURGED_DUE_SETS_CONSTRAINTS, ER_LOCK_WAIT_TIMEOUT, ER_MALFORMED_GTID_SET_SPECIFICATION,
+    ER_NO_DEFAULT, ER_REPLICA_CHANNEL_MUST_STOP, ER_REPLICA_CHANNEL_WAS_NOT_RUNNING, ER_UNKNOWN_ERROR,
+    ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION, ER_WRONG_ARGUMENTS,
+};
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::log_position::{LogPosition, PositionRequest};
 use node_sql_catalog::plan::Query;
@@ -29,19 +34,27 @@ use crate::replication::status::status_row;
 const DRAIN_SECONDS: i64 = 5;
 
 fn refusal(text: impl Into<String>) -> SqlError {
-    SqlError::new(1105, text)
+    SqlError::new(ER_UNKNOWN_ERROR, text)
 }
 
 fn parse_gtids(text: &str) -> SqlResult<GtidSet> {
-    GtidSet::parse(text)
-        .ok_or_else(|| SqlError::new(1772, format!("Malformed GTID set specification '{text}'.")))
+    GtidSet::parse(text).ok_or_else(|| {
+        SqlError::new(
+            ER_MALFORMED_GTID_SET_SPECIFICATION,
+            format!("Malformed GTID set specification '{text}'."),
+        )
+    })
 }
 
 /// Returns the GTIDs that `SET GLOBAL gtid_purged` adds, by MySQL's rules. A dump whose GTIDs overlap the executed ones
 /// would take rows back to a state from which the transactions in between are never applied again.
 fn added_purged_gtids(value: &str, applied: &GtidSet, instance: &InstanceState) -> SqlResult<GtidSet> {
-    let refuse =
-        |reason| Err(SqlError::new(3546, format!("@@GLOBAL.GTID_PURGED cannot be changed: {reason}")));
+    let refuse = |reason| {
+        Err(SqlError::new(
+            ER_CANT_SET_GTID_PURGED_DUE_SETS_CONSTRAINTS,
+            format!("@@GLOBAL.GTID_PURGED cannot be changed: {reason}"),
+        ))
+    };
     let log = instance.binary_log(Default::default())?;
     let mut added = parse_gtids(value.trim_start().trim_start_matches('+'))?;
     if !value.trim_start().starts_with('+') {
@@ -112,7 +125,7 @@ impl LockedState<'_> {
             }
             C::SetSource(_) | C::Reset | C::SetAppliedGtids(_) if self.is_started() => {
                 return Err(SqlError::new(
-                    3081,
+                    ER_REPLICA_CHANNEL_MUST_STOP,
                     "This operation cannot be performed with running replication threads; run STOP REPLICA FOR CHANNEL '' first",
                 ));
             }
@@ -159,7 +172,7 @@ impl LockedState<'_> {
     /// Sets a source that is not started. As in MySQL, the applied GTIDs outlast a change of the source.
     fn position_at(&mut self, ReplicationSource { connection, start }: &ReplicationSource) -> SqlResult<()> {
         if connection.host.is_empty() || connection.user.is_empty() || connection.port == 0 {
-            return Err(SqlError::new(1210, "The source needs a host, a port and a user"));
+            return Err(SqlError::new(ER_WRONG_ARGUMENTS, "The source needs a host, a port and a user"));
         }
         let gtids = std::mem::take(&mut self.progress.gtids);
         let mut progress = Progress { revision: self.progress.revision, gtids, ..Progress::default() };
@@ -167,7 +180,10 @@ impl LockedState<'_> {
             StartPosition::Coordinates(at)
                 if at.file.is_empty() || !(FIRST_POSITION..=u32::MAX.into()).contains(&at.position) =>
             {
-                return Err(SqlError::new(1210, format!("The source's binary log cannot be read from {at}")));
+                return Err(SqlError::new(
+                    ER_WRONG_ARGUMENTS,
+                    format!("The source's binary log cannot be read from {at}"),
+                ));
             }
             StartPosition::Coordinates(at) => progress.applied = at.clone(),
             StartPosition::AfterGtids(set) => progress.gtids = progress.gtids.union(&parse_gtids(set)?),
@@ -272,7 +288,7 @@ impl Session {
             ReplicationRequest::Reset => ReplicationCommand::Reset,
             ReplicationRequest::Json(query) => {
                 serde_json::from_str(&self.query_scalar(query, values)?.text()).map_err(|error| {
-                    SqlError::new(1210, format!("Incorrect arguments for replication: {error}"))
+                    SqlError::new(ER_WRONG_ARGUMENTS, format!("Incorrect arguments for replication: {error}"))
                 })?
             }
         };
@@ -284,7 +300,7 @@ impl Session {
             && !source.as_ref().is_some_and(|it| it.is_started(&self.context.instance))
         {
             let text = "Replication thread(s) for channel '' are already stopped.";
-            self.context.session.lock().warn(WarningLevel::Note, 3084, text);
+            self.context.session.lock().warn(WarningLevel::Note, ER_REPLICA_CHANNEL_WAS_NOT_RUNNING, text);
         }
         match command {
             ReplicationCommand::Start if source.is_none() => return Err(SqlError::bad_replica()),
@@ -316,10 +332,10 @@ impl Session {
     pub(super) fn set_purged_gtids(&self, value: Option<&Value>) -> SqlResult<()> {
         match value.and_then(Value::display) {
             _ if self.in_transaction() => Err(SqlError::new(
-                1766,
+                ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION,
                 "The system variable gtid_purged cannot be set when there is an ongoing transaction.",
             )),
-            None => Err(SqlError::new(1230, "Variable 'gtid_purged' doesn't have a default value")),
+            None => Err(SqlError::new(ER_NO_DEFAULT, "Variable 'gtid_purged' doesn't have a default value")),
             // Every dump of a server without transactions has this statement.
             Some(text) if text.trim() == "+" => Ok(()),
             Some(text) => self.run_command_of_client(&ReplicationCommand::SetPurgedGtids(text)),
@@ -362,7 +378,7 @@ impl Session {
                 if (record.side, record.phase) == (Side::Blue, Phase::Fenced) =>
             {
                 let obstacle = match self.drain_writes() {
-                    Err(error) if error.code == 1205 => Some(format!(
+                    Err(error) if error.code == ER_LOCK_WAIT_TIMEOUT => Some(format!(
                         "a write or a schema change on blue ran for more than {DRAIN_SECONDS} s"
                     )),
                     lock => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode};
+use node_error_codes::ER_DATA_OUT_OF_RANGE;
 use node_locks::memory_budget;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
 use node_sql_catalog::plan::StatementPlan;
@@ -18,7 +19,6 @@ use super::{ResultSink, Session};
 use crate::connection::{BindValues, with_translate_context};
 use crate::information_schema::conflicts::explain_conflict;
 
-const ER_DATA_OUT_OF_RANGE: u16 = 1690;
 /// Placeholder that functions put in an error message instead of the failing expression.
 const EXPRESSION_PLACEHOLDER: &str = "'the expression'";
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_fault_rules::trace::{OPT_IN_PARAMETER, ResumeAction, TraceEvent, TraceRequest, TraceSettings};
 use node_fault_rules::tracer::{Tracer, parse_command};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -31,7 +32,10 @@ impl Session {
         let (command, instance) = (parse_command(text)?, &self.context.instance);
         let is_allowed = self.context.session.lock().variables.is_enabled(OPT_IN_PARAMETER);
         if !is_allowed && !matches!(command.request, TraceRequest::Stop) {
-            return Err(SqlError::new(1105, format!("Tests need the parameter {OPT_IN_PARAMETER}=ON")));
+            return Err(SqlError::new(
+                ER_UNKNOWN_ERROR,
+                format!("Tests need the parameter {OPT_IN_PARAMETER}=ON"),
+            ));
         }
         let lag = self.tracer().replica_lag();
         let records = self.tracer().execute(command, self.cluster_wide_id().1)?;

@@ -1,6 +1,7 @@
 //! XA transactions. A branch belongs to its session until it is prepared; after that the row store holds it,
 //! and any session can commit or roll it back.
 
+use node_error_codes::{ER_LOCK_DEADLOCK, ER_XAER_DUPID, ER_XAER_INVAL, ER_XAER_OUTSIDE, ER_XAER_RMERR};
 use node_sql_catalog::session::xa::{
     XaBranch, XaState, rolled_back_error, unknown_xid_error, wrong_state_error,
 };
@@ -74,9 +75,12 @@ impl Session {
             return Err(SqlError::unsupported("XA transactions in a multi-master cluster"));
         }
         if self.in_transaction() || self.context.session.lock().locked_tables.is_some() {
-            return Err(SqlError::new(1400, "XAER_OUTSIDE: Some work is done outside global transaction"));
+            return Err(SqlError::new(
+                ER_XAER_OUTSIDE,
+                "XAER_OUTSIDE: Some work is done outside global transaction",
+            ));
         }
-        let taken = || SqlError::new(1440, "XAER_DUPID: The XID already exists");
+        let taken = || SqlError::new(ER_XAER_DUPID, "XAER_DUPID: The XID already exists");
         if !self.context.instance.active_xids.lock().insert(xid.clone()) {
             return Err(taken());
         }
@@ -148,7 +152,7 @@ impl Session {
     pub(super) fn xa_recover(&mut self, hex: bool, sink: &mut dyn ResultSink) -> SqlResult<()> {
         if !self.privileges()?.global().contains(Privileges::XA_RECOVER_ADMIN) {
             let text = "XAER_RMERR: Fatal error occurred in the transaction branch - check your data for consistency";
-            return Err(SqlError::new(1401, text));
+            return Err(SqlError::new(ER_XAER_RMERR, text));
         }
         let prepared = self.store.prepared_transactions(self.txn_options())?;
         let number = |name| ColumnMeta::expression(name, ColumnType::INT);
@@ -171,9 +175,9 @@ impl Session {
 /// Converts a transaction conflict to the XA error for a rolled-back branch. Other errors, such as an unknown
 /// commit outcome, must pass through unchanged.
 fn to_xa_error(error: SqlError) -> SqlError {
-    if error.code == 1213 { rolled_back_error() } else { error }
+    if error.code == ER_LOCK_DEADLOCK { rolled_back_error() } else { error }
 }
 
 fn invalid_arguments_error() -> SqlError {
-    SqlError::new(1398, "XAER_INVAL: Invalid arguments (or unsupported command)")
+    SqlError::new(ER_XAER_INVAL, "XAER_INVAL: Invalid arguments (or unsupported command)")
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use node_error_codes::ER_ILLEGAL_VALUE_FOR_TYPE;
 use node_sql_parser::ast::{ColumnSpec, WrittenDefault};
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_name, contains_ignore_case};
@@ -59,7 +60,10 @@ fn normalize_enum_members(column: &mut ColumnDef, strict: bool) -> SqlResult<()>
         let label = &mut labels[position];
         label.truncate(label.trim_end_matches(' ').len());
         if is_set && label.contains(',') {
-            return Err(SqlError::new(1367, format!("Illegal set '{label}' value found during parsing")));
+            return Err(SqlError::new(
+                ER_ILLEGAL_VALUE_FOR_TYPE,
+                format!("Illegal set '{label}' value found during parsing"),
+            ));
         }
         let mut weights = Vec::new();
         push_weights(collation.rule(), label.as_bytes(), &mut weights);

@@ -1,5 +1,6 @@
 //! Binds the second table of ALTER TABLE … EXCHANGE PARTITION.
 
+use node_error_codes::ER_PARTITION_EXCHANGE_TEMP_TABLE;
 use node_sql_parser::ast::{AlterAction, PartitionChange};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::TableName;
@@ -20,7 +21,7 @@ impl Binder<'_> {
         let table = self.resolve_exchanged_table(name)?;
         if self.ctx.catalog.table(&table.database, &table.table)?.is_some_and(|it| it.temporary.is_some()) {
             let text = format!("Table to exchange with partition is temporary: '{}'", table.table);
-            return Err(SqlError::new(1733, text));
+            return Err(SqlError::new(ER_PARTITION_EXCHANGE_TEMP_TABLE, text));
         }
         Ok(AlterAction::Partitions(PartitionChange::Exchange { partition, table }))
     }

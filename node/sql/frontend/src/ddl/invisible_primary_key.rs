@@ -2,6 +2,10 @@
 //!
 //! As in MySQL, only its column's name and type identify such a key, so it keeps its rules in a restored dump.
 
+use node_error_codes::{
+    ER_DROP_PK_COLUMN_TO_DROP_GIPK, ER_GIPK_COLUMN_ALTER_NOT_ALLOWED, ER_GIPK_COLUMN_EXISTS,
+    ER_GIPK_FAILED_AUTOINC_COLUMN_EXISTS,
+};
 use node_sql_parser::ast::{AlterAction, ColumnPosition, IndexSpec, PartitionChange};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::ColumnDef;
@@ -46,10 +50,10 @@ impl Binder<'_> {
             ))
         };
         if table.column(COLUMN_NAME).is_some() {
-            return refuse(4108, &format!("Column '{COLUMN_NAME}'"));
+            return refuse(ER_GIPK_COLUMN_EXISTS, &format!("Column '{COLUMN_NAME}'"));
         }
         if table.auto_increment_column().is_some() {
-            return refuse(4109, "Auto-increment column");
+            return refuse(ER_GIPK_FAILED_AUTOINC_COLUMN_EXISTS, "Auto-increment column");
         }
         if table.partitioning.is_some() {
             return Err(SqlError::unsupported("generating invisible primary key for the partitioned tables"));
@@ -86,7 +90,7 @@ impl Binder<'_> {
         }
         if drops_key {
             let text = "Please drop primary key column to be able to drop generated invisible primary key.";
-            return Err(SqlError::new(4111, text));
+            return Err(SqlError::new(ER_DROP_PK_COLUMN_TO_DROP_GIPK, text));
         }
         actions.iter_mut().try_for_each(keep_key_column)
     }
@@ -112,5 +116,5 @@ fn keep_key_column(action: &mut AlterAction) -> SqlResult<()> {
         _ => false,
     };
     let text = format!("Altering generated invisible primary key column '{COLUMN_NAME}' is not allowed.");
-    if is_altered { Err(SqlError::new(4110, text)) } else { Ok(()) }
+    if is_altered { Err(SqlError::new(ER_GIPK_COLUMN_ALTER_NOT_ALLOWED, text)) } else { Ok(()) }
 }

@@ -1,5 +1,6 @@
 //! The rule of MySQL 8.4 that a foreign key must reference a whole unique key.
 
+use node_error_codes::ER_DROP_INDEX_FK;
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::ForeignKey;
@@ -25,7 +26,10 @@ pub fn is_restricted_key(key: &ForeignKey, parent: &TableDef, variables: &Sessio
 
 /// Returns MySQL's error for a change of a table that such a key references.
 pub fn missing_unique_key_error() -> SqlError {
-    SqlError::new(1553, "Cannot drop index '<unknown key name>': needed in a foreign key constraint")
+    SqlError::new(
+        ER_DROP_INDEX_FK,
+        "Cannot drop index '<unknown key name>': needed in a foreign key constraint",
+    )
 }
 
 impl Binder<'_> {

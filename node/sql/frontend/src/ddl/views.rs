@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST, ER_TOO_HIGH_LEVEL_OF_NESTING_FOR_SELECT,
+    ER_VIEW_INVALID,
+};
 use node_sql_parser::stack_guard;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -44,7 +48,16 @@ pub fn current_view_columns(
             .collect::<SqlResult<Vec<_>>>()
     });
     match columns {
-        Err(error) if matches!(error.code, 1054 | 1146 | 1305 | 1356 | 1473) => {
+        Err(error)
+            if matches!(
+                error.code,
+                ER_BAD_FIELD_ERROR
+                    | ER_NO_SUCH_TABLE
+                    | ER_SP_DOES_NOT_EXIST
+                    | ER_VIEW_INVALID
+                    | ER_TOO_HIGH_LEVEL_OF_NESTING_FOR_SELECT
+            ) =>
+        {
             Err(invalid_view_error(table))
         }
         columns => Ok(columns.ok()),

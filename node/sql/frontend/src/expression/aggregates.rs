@@ -1,5 +1,6 @@
 //! Binding of aggregate functions and window functions.
 
+use node_error_codes::ER_WINDOW_NO_SUCH_WINDOW;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext};
 use node_sql_functions::{Nullability, ReturnType, quotient_scale};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
@@ -205,7 +206,7 @@ impl Binder<'_> {
     ) -> SqlResult<()> {
         if function_kind == AggregateOrWindowKind::Window && call.over.is_none() {
             return Err(SqlError::new(
-                3579,
+                ER_WINDOW_NO_SUCH_WINDOW,
                 format!("Window function '{}' cannot be used without a window", call.name),
             ));
         }

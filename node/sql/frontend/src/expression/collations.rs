@@ -2,6 +2,9 @@
 
 use std::borrow::Borrow;
 
+use node_error_codes::{
+    ER_CANT_AGGREGATE_2COLLATIONS, ER_CANT_AGGREGATE_3COLLATIONS, ER_CANT_AGGREGATE_NCOLLATIONS,
+};
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
@@ -90,9 +93,9 @@ pub(crate) fn illegal_mix_error(operands: &[impl Borrow<TypedExpr>], operation: 
     };
     let names: Vec<String> = operands.iter().map(|operand| name(operand.borrow())).collect();
     let (code, names) = match names.as_slice() {
-        [one, other] => (1267, format!(" {one} and {other}")),
-        [one, other, third] => (1270, format!(" {one}, {other}, {third}")),
-        _ => (1271, String::new()),
+        [one, other] => (ER_CANT_AGGREGATE_2COLLATIONS, format!(" {one} and {other}")),
+        [one, other, third] => (ER_CANT_AGGREGATE_3COLLATIONS, format!(" {one}, {other}, {third}")),
+        _ => (ER_CANT_AGGREGATE_NCOLLATIONS, String::new()),
     };
     SqlError::new(code, format!("Illegal mix of collations{names} for operation '{operation}'"))
 }

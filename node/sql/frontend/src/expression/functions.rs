@@ -12,6 +12,7 @@ mod temporal;
 
 use std::ops::Range;
 
+use node_error_codes::ER_WRONG_PARAMCOUNT_TO_NATIVE_FCT;
 use node_sql_functions::{
     ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, OperandInfo, Operands, ParameterRule, Property,
     ReturnType, Signature,
@@ -69,7 +70,10 @@ const AWS_SERVICE_FUNCTIONS: &[&str] = &[
 
 pub(crate) fn argument_count_error(name: &str) -> SqlError {
     let name = name.to_ascii_uppercase();
-    SqlError::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
+    SqlError::new(
+        ER_WRONG_PARAMCOUNT_TO_NATIVE_FCT,
+        format!("Incorrect parameter count in the call to native function '{name}'"),
+    )
 }
 
 /// Returns the maximum length of a string result, in characters.

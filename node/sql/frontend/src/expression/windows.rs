@@ -1,5 +1,11 @@
 //! Validation and binding of window specifications. Named windows are expanded wherever they are used.
 
+use node_error_codes::{
+    ER_WINDOW_DUPLICATE_NAME, ER_WINDOW_FRAME_END_ILLEGAL, ER_WINDOW_FRAME_ILLEGAL,
+    ER_WINDOW_FRAME_START_ILLEGAL, ER_WINDOW_ILLEGAL_ORDER_BY, ER_WINDOW_NO_INHERIT_FRAME,
+    ER_WINDOW_NO_REDEFINE_ORDER_BY, ER_WINDOW_NO_SUCH_WINDOW, ER_WINDOW_RANGE_FRAME_NUMERIC_TYPE,
+    ER_WINDOW_RANGE_FRAME_ORDER_TYPE, ER_WINDOW_RANGE_FRAME_TEMPORAL_TYPE, ER_WINDOW_ROWS_INTERVAL_USE,
+};
 use node_sql_parser::ast::{Expr, ExprKind, FrameBound, OrderItem, Select, Window, WindowFrame};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::parse_interval;
@@ -23,7 +29,7 @@ impl Binder<'_> {
     pub(crate) fn bind_named_windows(&mut self, select: &Select) -> SqlResult<()> {
         for (n, (name, _)) in select.windows.iter().enumerate() {
             if select.windows[..n].iter().any(|(other, _)| other.eq_ignore_ascii_case(name)) {
-                return Err(window_error(3591, name, " is defined twice."));
+                return Err(window_error(ER_WINDOW_DUPLICATE_NAME, name, " is defined twice."));
             }
         }
         self.scope_mut().windows.clone_from(&select.windows);
@@ -48,8 +54,9 @@ impl Binder<'_> {
     ) -> SqlResult<Window> {
         let Some(name) = &window.base_name else { return Ok(window.clone()) };
         let named = self.scope().windows.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
-        let (name, base) =
-            named.ok_or_else(|| SqlError::new(3579, format!("Window name '{name}' is not defined.")))?;
+        let (name, base) = named.ok_or_else(|| {
+            SqlError::new(ER_WINDOW_NO_SUCH_WINDOW, format!("Window name '{name}' is not defined."))
+        })?;
         if depth_limit == 0 {
             return Err(SqlError::window_circularity_in_window_graph());
         }
@@ -62,11 +69,11 @@ impl Binder<'_> {
         }
         if base.frame.is_some() {
             let reason = " has a frame definition, so cannot be referenced by another window.";
-            return Err(window_error(3582, name, reason));
+            return Err(window_error(ER_WINDOW_NO_INHERIT_FRAME, name, reason));
         }
         if !window.order_by.is_empty() && !base.order_by.is_empty() {
             let reason = format!(" cannot inherit '{name}' since both contain an ORDER BY clause.");
-            return Err(window_error(3583, window_name, &reason));
+            return Err(window_error(ER_WINDOW_NO_REDEFINE_ORDER_BY, window_name, &reason));
         }
         let order_by = if base.order_by.is_empty() { window.order_by.clone() } else { base.order_by };
         Ok(Window { order_by, frame: window.frame.clone(), ..base })
@@ -81,7 +88,7 @@ impl Binder<'_> {
         for OrderItem { expr, .. } in window.partition_by.iter().chain(&window.order_by) {
             if let ExprKind::Int(_) = expr.kind {
                 let reason = ": ORDER BY or PARTITION BY uses legacy position indication which is not supported, use expression.";
-                return Err(window_error(3592, &window_name, reason));
+                return Err(window_error(ER_WINDOW_ILLEGAL_ORDER_BY, &window_name, reason));
             }
             if find_window_function(expr).is_some() {
                 return Err(SqlError::window_nested_window_func_use_in_window_spec(&window_name));
@@ -128,7 +135,9 @@ impl Binder<'_> {
         window_name: &str,
     ) -> SqlResult<Sql> {
         let order_by_required = " with RANGE N PRECEDING/FOLLOWING frame requires exactly one ORDER BY expression, of numeric or temporal type";
-        let [term] = order_by else { return Err(window_error(3587, window_name, order_by_required)) };
+        let [term] = order_by else {
+            return Err(window_error(ER_WINDOW_RANGE_FRAME_ORDER_TYPE, window_name, order_by_required));
+        };
         let value = self.bind_expr(&term.expr)?;
         let order_class = type_class(&value.ty);
         let bounds = [&frame.start, &frame.end];
@@ -138,11 +147,11 @@ impl Binder<'_> {
             bounds.iter().any(|bound| matches!(bound, FrameBound::Offset { unit: None, .. }));
         if order_class.is_temporal() && has_numeric_bound {
             let reason = " with RANGE frame has ORDER BY expression of datetime type. Only INTERVAL bound value allowed.";
-            return Err(window_error(3588, window_name, reason));
+            return Err(window_error(ER_WINDOW_RANGE_FRAME_TEMPORAL_TYPE, window_name, reason));
         }
         if order_class.is_number() && has_interval_bound {
             let reason = " with RANGE frame has ORDER BY expression of numeric type, INTERVAL bound value not allowed.";
-            return Err(window_error(3589, window_name, reason));
+            return Err(window_error(ER_WINDOW_RANGE_FRAME_NUMERIC_TYPE, window_name, reason));
         }
         let digits = bounds.map(|bound| match bound {
             FrameBound::Offset { amount: Expr { kind: ExprKind::Decimal(text), .. }, .. } => {
@@ -164,7 +173,7 @@ impl Binder<'_> {
                 let datetime = value.coerce_to(&ColumnType::DateTime(6));
                 (sql!("timestamp_diff('MICROSECOND','1970-01-01',{})", datetime), None)
             }
-            _ => return Err(window_error(3587, window_name, order_by_required)),
+            _ => return Err(window_error(ER_WINDOW_RANGE_FRAME_ORDER_TYPE, window_name, order_by_required)),
         };
         let frame = self.bind_frame(frame, |binder, amount, span| match (span, unit) {
             (Some(span), _) => binder.interval_microseconds(amount, span, window_name),
@@ -232,14 +241,20 @@ pub(crate) fn find_window_function(expr: &Expr) -> Option<String> {
 }
 
 fn invalid_frame_bound_error(window_name: &str) -> SqlError {
-    window_error(3586, window_name, ": frame start or end is negative, NULL or of non-integral type")
+    window_error(
+        ER_WINDOW_FRAME_ILLEGAL,
+        window_name,
+        ": frame start or end is negative, NULL or of non-integral type",
+    )
 }
 
 fn check_frame(frame: &WindowFrame, window_name: &str) -> SqlResult<()> {
     let check_rows_bound = |bound: &FrameBound| match bound {
-        FrameBound::Offset { unit: Some(_), .. } => {
-            Err(window_error(3596, window_name, ": INTERVAL can only be used with RANGE frames."))
-        }
+        FrameBound::Offset { unit: Some(_), .. } => Err(window_error(
+            ER_WINDOW_ROWS_INTERVAL_USE,
+            window_name,
+            ": INTERVAL can only be used with RANGE frames.",
+        )),
         FrameBound::Offset { amount, .. }
             if !matches!(amount.kind, ExprKind::Int(_) | ExprKind::Param(_)) =>
         {
@@ -248,12 +263,16 @@ fn check_frame(frame: &WindowFrame, window_name: &str) -> SqlResult<()> {
         _ => Ok(()),
     };
     match (&frame.start, &frame.end) {
-        (FrameBound::Unbounded { following: true }, _) => {
-            Err(window_error(3584, window_name, ": frame start cannot be UNBOUNDED FOLLOWING."))
-        }
-        (_, FrameBound::Unbounded { following: false }) => {
-            Err(window_error(3585, window_name, ": frame end cannot be UNBOUNDED PRECEDING."))
-        }
+        (FrameBound::Unbounded { following: true }, _) => Err(window_error(
+            ER_WINDOW_FRAME_START_ILLEGAL,
+            window_name,
+            ": frame start cannot be UNBOUNDED FOLLOWING.",
+        )),
+        (_, FrameBound::Unbounded { following: false }) => Err(window_error(
+            ER_WINDOW_FRAME_END_ILLEGAL,
+            window_name,
+            ": frame end cannot be UNBOUNDED PRECEDING.",
+        )),
         (
             FrameBound::CurrentRow | FrameBound::Offset { following: true, .. },
             FrameBound::Offset { following: false, .. },

@@ -8,6 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_COLUMNACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR, ER_VIEW_NO_EXPLAIN,
+};
 use node_sql_catalog::context::SessionState;
 use node_sql_catalog::plan::{AssignmentTarget, SetItem, Statement};
 use node_sql_parser::ast::Select;
@@ -300,7 +303,10 @@ impl Binder<'_> {
         if explainable {
             return Ok(());
         }
-        Err(SqlError::new(1345, "EXPLAIN/SHOW can not be issued; lacking privileges for underlying table"))
+        Err(SqlError::new(
+            ER_VIEW_NO_EXPLAIN,
+            "EXPLAIN/SHOW can not be issued; lacking privileges for underlying table",
+        ))
     }
 
     fn check_accesses(
@@ -325,7 +331,12 @@ impl Binder<'_> {
                     .transpose()?;
                 self.check_accesses(accesses, definer.as_ref().unwrap_or(principal), invoker).map_err(
                     |error| {
-                        if matches!(error.code, 1142 | 1143 | 1370) {
+                        if matches!(
+                            error.code,
+                            ER_TABLEACCESS_DENIED_ERROR
+                                | ER_COLUMNACCESS_DENIED_ERROR
+                                | ER_PROCACCESS_DENIED_ERROR
+                        ) {
                             invalid_view_error(&view)
                         } else {
                             error

@@ -1,6 +1,7 @@
 //! Privilege checks for account management statements and DEFINER clauses.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use node_error_codes::ER_CANNOT_USER_REFERENCED_AS_DEFINER;
 use node_sql_catalog::accounts::builtin::is_aurora_role;
 use node_sql_parser::ast::{AccountChange, AccountSpec, QualifiedName};
 use node_sql_parser::identifiers::canonical_database;
@@ -218,7 +219,10 @@ impl Binder<'_> {
             Some((account_name, kind)) => {
                 let account_name = account_name.grantee();
                 let reason = format!("as it is referenced as a definer account in {kind}");
-                Err(SqlError::new(4006, format!("Operation {operation} failed for {account_name} {reason}.")))
+                Err(SqlError::new(
+                    ER_CANNOT_USER_REFERENCED_AS_DEFINER,
+                    format!("Operation {operation} failed for {account_name} {reason}."),
+                ))
             }
             None => Ok(()),
         }

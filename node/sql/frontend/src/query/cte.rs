@@ -1,5 +1,10 @@
 //! Binding of WITH clauses, including recursive common table expressions.
 
+use node_error_codes::{
+    ER_CTE_RECURSIVE_FORBIDDEN_JOIN_ORDER, ER_CTE_RECURSIVE_FORBIDS_AGGREGATION,
+    ER_CTE_RECURSIVE_REQUIRES_NONRECURSIVE_FIRST, ER_CTE_RECURSIVE_REQUIRES_SINGLE_REFERENCE,
+    ER_CTE_RECURSIVE_REQUIRES_UNION,
+};
 use node_sql_parser::ast::{
     Cte, JoinKind, QualifiedName, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
@@ -101,12 +106,12 @@ impl Binder<'_> {
             first = left;
         }
         if !matches!(query.body, QueryBody::Set { .. }) {
-            return Err(recursive_cte_error(3573, name, "should contain a UNION"));
+            return Err(recursive_cte_error(ER_CTE_RECURSIVE_REQUIRES_UNION, name, "should contain a UNION"));
         }
         if steps.is_empty() || self.reads_table(first, name) {
             let reason =
                 "should have one or more non-recursive query blocks followed by one or more recursive ones";
-            return Err(recursive_cte_error(3574, name, reason));
+            return Err(recursive_cte_error(ER_CTE_RECURSIVE_REQUIRES_NONRECURSIVE_FIRST, name, reason));
         }
         if !query.order_by.is_empty() {
             return Err(SqlError::unsupported("ORDER BY over UNION in recursive Common Table Expression"));
@@ -212,11 +217,11 @@ impl Binder<'_> {
         let items = select.items.iter().filter_map(SelectListItem::expr);
         if !select.group_by.is_empty() || items.chain(&select.having).any(has_aggregate_or_window) {
             let reason = "can contain neither aggregation nor window functions in recursive query block";
-            return Err(recursive_cte_error(3575, name, reason));
+            return Err(recursive_cte_error(ER_CTE_RECURSIVE_FORBIDS_AGGREGATION, name, reason));
         }
         if select.from.as_ref().is_some_and(|from| self.is_on_nullable_side(from, name)) {
             let reason = "must neither be in the right argument of a LEFT JOIN, nor be forced to be non-first with join order hints";
-            return Err(recursive_member_error(3576, name, reason));
+            return Err(recursive_member_error(ER_CTE_RECURSIVE_FORBIDDEN_JOIN_ORDER, name, reason));
         }
         Ok(())
     }
@@ -287,7 +292,11 @@ impl TypedExpr {
 
 /// Builds error 3577, for a recursive table that is referenced more than once or in a subquery.
 fn multiple_references_error(name: &str) -> SqlError {
-    recursive_member_error(3577, name, "must be referenced only once, and not in any subquery")
+    recursive_member_error(
+        ER_CTE_RECURSIVE_REQUIRES_SINGLE_REFERENCE,
+        name,
+        "must be referenced only once, and not in any subquery",
+    )
 }
 
 fn recursive_member_error(code: u16, name: &str, reason: &str) -> SqlError {

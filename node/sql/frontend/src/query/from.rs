@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use node_error_codes::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST, ER_UNKNOWN_TABLE};
 use node_sql_catalog::plan::{ExplainTable, TableAccess};
 use node_sql_catalog::schema::partitions::predicate_for_names;
 use node_sql_parser::ast::{
@@ -143,9 +144,14 @@ impl Binder<'_> {
         self.enter_clause(Clause::TableFunction, SelectAliasPriority::No);
         let first = self.scope().tables.len() <= self.scope().hidden_prefix.0;
         let unknown = |error: SqlError| match &document.kind {
-            ExprKind::Column { qualifier, .. } if first && error.code == 1054 && !qualifier.is_empty() => {
+            ExprKind::Column { qualifier, .. }
+                if first && error.code == ER_BAD_FIELD_ERROR && !qualifier.is_empty() =>
+            {
                 let table = qualifier.join(".");
-                SqlError::new(1109, format!("Unknown table '{table}' in a table function argument"))
+                SqlError::new(
+                    ER_UNKNOWN_TABLE,
+                    format!("Unknown table '{table}' in a table function argument"),
+                )
             }
             _ => error,
         };
@@ -417,7 +423,7 @@ impl Binder<'_> {
         let (selected, accesses) = self
             .bind_view_query(table, view, visible_name, changed, locking)
             .map_err(|error| match error.code {
-                1054 | 1146 | 1305 => invalid_view_error(table),
+                ER_BAD_FIELD_ERROR | ER_NO_SUCH_TABLE | ER_SP_DOES_NOT_EXIST => invalid_view_error(table),
                 _ => error,
             })?;
         let metas = apply_column_names(selected.columns, &view.columns)?;

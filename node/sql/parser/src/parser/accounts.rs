@@ -1,5 +1,6 @@
 //! Parsing of account management statements, such as CREATE USER and GRANT.
 
+use node_error_codes::ER_SYNTAX_ERROR;
 use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
@@ -330,7 +331,7 @@ impl Parser<'_> {
         let Some(found) = found else { return Err(crate::lexer::syntax_error(self.text, start)) };
         if found.in_version(self.mode.version()) != found {
             let error = crate::lexer::syntax_error(self.text, start);
-            return Err(if self.is_8_4() { SqlError::new(1149, error.message) } else { error });
+            return Err(if self.is_8_4() { SqlError::new(ER_SYNTAX_ERROR, error.message) } else { error });
         }
         Ok((Some(found), self.parse_optional_paren_list(Self::parse_identifier)?))
     }

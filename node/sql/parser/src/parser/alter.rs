@@ -1,5 +1,6 @@
 //! Parsing of ALTER TABLE and the other ALTER statements.
 
+use node_error_codes::{ER_UNKNOWN_ALTER_ALGORITHM, ER_UNKNOWN_ALTER_LOCK};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
@@ -226,11 +227,15 @@ impl Parser<'_> {
             AlterAction::EnforceCheck { name, enforced }
         } else if self.skip_option_name("ALGORITHM") {
             let allowed = ["DEFAULT", "INSTANT", "INPLACE", "COPY"];
-            AlterAction::Algorithm(self.parse_keyword_option(&allowed, 1800, "ALGORITHM")?)
+            AlterAction::Algorithm(self.parse_keyword_option(
+                &allowed,
+                ER_UNKNOWN_ALTER_ALGORITHM,
+                "ALGORITHM",
+            )?)
         } else if self.skip_option_name("LOCK") {
             AlterAction::LockOption(self.parse_keyword_option(
                 &["DEFAULT", "NONE", "SHARED", "EXCLUSIVE"],
-                1801,
+                ER_UNKNOWN_ALTER_LOCK,
                 "LOCK type",
             )?)
         } else if self.skip_any_keyword(&["ENABLE KEYS", "DISABLE KEYS", "WITHOUT VALIDATION"]).is_some() {

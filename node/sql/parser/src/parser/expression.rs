@@ -1,5 +1,6 @@
 //! Parsing of expressions, with MySQL's operator precedence.
 
+use node_error_codes::ER_ILLEGAL_VALUE_FOR_TYPE;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::unit_components;
 use node_sql_types::keywords::{is_non_function_keyword, is_reserved};
@@ -340,7 +341,7 @@ impl Parser<'_> {
                 Ok(number) if number.is_finite() => ExprKind::Double(number),
                 _ => {
                     let text = format!("Illegal double '{digits}' value found during parsing");
-                    return Err(SqlError::new(1367, text));
+                    return Err(SqlError::new(ER_ILLEGAL_VALUE_FOR_TYPE, text));
                 }
             },
             TokenKind::Bytes(bytes) => ExprKind::Bytes(bytes.clone()),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::{
     DiskFault, FaultAction, FaultEvent, FaultRule, FaultTiming, InjectedFault, ReplicaFault,
@@ -99,7 +100,7 @@ impl Parser<'_> {
         };
         let percentage: f64 = digits.parse().map_err(|_| self.unexpected())?;
         if percentage > 100.0 {
-            return Err(SqlError::new(1105, "The percentage must be between 0 and 100"));
+            return Err(SqlError::new(ER_UNKNOWN_ERROR, "The percentage must be between 0 and 100"));
         }
         self.advance();
         Ok(percentage / 100.0)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{ER_SP_DUP_COND, ER_SP_DUP_CURS, ER_SP_DUP_PARAM, ER_SP_DUP_VAR, ER_WRONG_VALUE};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::ColumnDef;
@@ -69,7 +70,7 @@ pub fn parse_program(
     };
     for (n, parameter) in parameters.iter().enumerate() {
         let others = parameters[..n].iter().map(|other| other.name.as_str());
-        check_unique_declaration(1330, "parameter", &parameter.name, others)?;
+        check_unique_declaration(ER_SP_DUP_PARAM, "parameter", &parameter.name, others)?;
         scope.declare(parameter);
     }
     if kind == ProgramKind::Function {
@@ -293,7 +294,7 @@ impl Parser<'_> {
                 }
                 let name = self.parse_identifier()?;
                 let others = scope.cursor_names[outer_counts.1..].iter().map(|(other, _)| other.as_str());
-                check_unique_declaration(1333, "cursor", &name, others)?;
+                check_unique_declaration(ER_SP_DUP_CURS, "cursor", &name, others)?;
                 self.skip_token().expect_word("FOR")?;
                 let start = self.start();
                 if !self.parse_query()?.into.is_empty() {
@@ -308,7 +309,7 @@ impl Parser<'_> {
             } else if self.is_word_at(1, "CONDITION") {
                 let name = self.parse_identifier()?;
                 let others = scope.conditions[outer_counts.2..].iter().map(|(other, _)| other.as_str());
-                check_unique_declaration(1332, "condition", &name, others)?;
+                check_unique_declaration(ER_SP_DUP_COND, "condition", &name, others)?;
                 let condition =
                     self.skip_token().parse_after_keyword("FOR", |p| p.parse_handler_condition(scope))?;
                 scope.conditions.push((name, condition));
@@ -322,7 +323,7 @@ impl Parser<'_> {
                 let mut slots = Vec::new();
                 for name in all {
                     let others = scope.locals[outer_counts.0..].iter().map(|local| local.name.as_str());
-                    check_unique_declaration(1331, "variable", &name, others)?;
+                    check_unique_declaration(ER_SP_DUP_VAR, "variable", &name, others)?;
                     slots.push(scope.declare(&Arc::new(ColumnDef::new(name, ty.clone()))));
                 }
                 variables.push((slots, default));
@@ -356,7 +357,7 @@ impl Parser<'_> {
         }
         if matches!(self.peek(), TokenKind::Int(_)) {
             return match u16::try_from(self.parse_unsigned()?) {
-                Ok(0) => Err(SqlError::new(1525, "Incorrect CONDITION value: '0'")),
+                Ok(0) => Err(SqlError::new(ER_WRONG_VALUE, "Incorrect CONDITION value: '0'")),
                 code => Ok(HandlerCondition::Code(code.unwrap_or(0))),
             };
         }

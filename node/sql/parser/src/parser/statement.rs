@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use node_error_codes::{
+    ER_DATA_OUT_OF_RANGE, ER_EXPLAIN_INTO_FORMAT_NOT_SUPPORTED,
+    ER_EXPLAIN_INTO_IMPLICIT_FORMAT_NOT_SUPPORTED, ER_REPLICA_CHANNEL_DOES_NOT_EXIST,
+};
 use node_sql_types::accounts::Privileges;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::isolation::IsolationLevel;
@@ -110,7 +114,10 @@ impl Parser<'_> {
         if let Some(channel) =
             self.parse_if_keyword("FOR CHANNEL", Self::parse_string)?.filter(|name| !name.is_empty())
         {
-            return Err(SqlError::new(3074, format!("Replica channel '{channel}' does not exist.")));
+            return Err(SqlError::new(
+                ER_REPLICA_CHANNEL_DOES_NOT_EXIST,
+                format!("Replica channel '{channel}' does not exist."),
+            ));
         }
         if let Some(option) =
             self.skip_any_keyword(&["UNTIL", "USER", "PASSWORD", "DEFAULT_AUTH", "PLUGIN_DIR"])
@@ -291,9 +298,11 @@ impl Parser<'_> {
                 |code, format| Err(SqlError::new(code, format!("EXPLAIN INTO does not support {format}.")));
             match form {
                 ExplainFormat::Json => into = Some(name.to_ascii_lowercase()),
-                ExplainFormat::Tree => return refused(6007, "FORMAT=TREE"),
-                _ if has_format => return refused(6007, "FORMAT=TRADITIONAL"),
-                _ => return refused(6006, "implicit FORMAT"),
+                ExplainFormat::Tree => return refused(ER_EXPLAIN_INTO_FORMAT_NOT_SUPPORTED, "FORMAT=TREE"),
+                _ if has_format => {
+                    return refused(ER_EXPLAIN_INTO_FORMAT_NOT_SUPPORTED, "FORMAT=TRADITIONAL");
+                }
+                _ => return refused(ER_EXPLAIN_INTO_IMPLICIT_FORMAT_NOT_SUPPORTED, "implicit FORMAT"),
             }
         }
         let statement = ["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "TABLE"];
@@ -436,7 +445,7 @@ impl Parser<'_> {
             let buckets = self.parse_if_keyword("WITH", Self::parse_unsigned)?.unwrap_or(100);
             if !(1..=1024).contains(&buckets) {
                 let text = format!("Number of buckets value is out of range in 'ANALYZE TABLE': {buckets}");
-                return Err(SqlError::new(1690, text));
+                return Err(SqlError::new(ER_DATA_OUT_OF_RANGE, text));
             }
             self.skip_word("BUCKETS");
             if self.is_8_4()

@@ -1,5 +1,6 @@
 //! Parsing of column types and CAST target types.
 
+use node_error_codes::ER_TOO_BIG_PRECISION;
 use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
@@ -37,7 +38,7 @@ impl Parser<'_> {
             "Too-big precision {digits} specified for '{}'. Maximum is {limit}.",
             self.current_column
         );
-        SqlError::new(1426, text)
+        SqlError::new(ER_TOO_BIG_PRECISION, text)
     }
 
     /// Validates the `(M,D)` of a numeric type.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use node_error_codes::ER_UNKNOWN_ERROR;
 use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::lock_rows::{kill_key, kills_range, participant_key};
@@ -100,7 +101,7 @@ impl ClusterLocks {
             }
             if runtime::now() >= deadline {
                 let text = format!("Instance number {} did not respond to KILL. Try again", target.ordinal);
-                return Err(SqlError::new(1105, text));
+                return Err(SqlError::new(ER_UNKNOWN_ERROR, text));
             }
             self.watches.tables.wait(version, POLL_INTERVAL);
         }

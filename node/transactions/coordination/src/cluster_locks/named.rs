@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use node_error_codes::ER_USER_LOCK_DEADLOCK;
 use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::lock_rows::{named_queue_key, named_queues_range};
@@ -170,5 +171,5 @@ impl ClusterLocks {
 /// Returns the error of a deadlock among named locks.
 pub fn named_lock_deadlock() -> SqlError {
     let text = "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition.";
-    SqlError::new(3058, text)
+    SqlError::new(ER_USER_LOCK_DEADLOCK, text)
 }

@@ -7,19 +7,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use node_error_codes::{ER_ERROR_DURING_COMMIT, ER_GET_ERRNO, ER_NOT_SUPPORTED_YET};
 use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::lock_rows::named_queue_key;
 use node_store_api::row_store::ReadFreshness;
 
 use super::queue::LockQueue;
-use super::{ClusterLocks, ER_LOCKS_LOST, SessionClusterLocks};
+use super::{ClusterLocks, SessionClusterLocks};
 use crate::LockingSession;
 use crate::lock_listing::LockedObject;
 use crate::table_locks::LockWaitLimits;
-
-const ER_GET_ERRNO: u16 = 1030;
-const ER_NOT_SUPPORTED_YET: u16 = 1235;
 
 fn queue_name(database: &str, table: &str) -> String {
     format!("\0{database}\0{table}")
@@ -61,7 +59,9 @@ impl ClusterLocks {
                 Ok(true) => {}
                 Ok(false) => return Err(SqlError::lock_timeout()),
                 // Run unordered if the disks are full, the request was revoked, or another release has no queues.
-                Err(error) if [ER_GET_ERRNO, ER_LOCKS_LOST, ER_NOT_SUPPORTED_YET].contains(&error.code) => {
+                Err(error)
+                    if [ER_GET_ERRNO, ER_ERROR_DURING_COMMIT, ER_NOT_SUPPORTED_YET].contains(&error.code) =>
+                {
                     break;
                 }
                 Err(error) => return Err(error),

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use node_error_codes::ER_WRONG_VALUE;
 use node_sql_parser::ast::{Expr, ExprKind};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{self, AllowedZeroDates};
@@ -227,7 +228,7 @@ impl Binder<'_> {
                 ColumnType::Timestamp(_) => "TIMESTAMP",
                 _ => "DATETIME",
             };
-            return Err(SqlError::new(1525, format!("Incorrect {kind} value: '{text}'")));
+            return Err(SqlError::new(ER_WRONG_VALUE, format!("Incorrect {kind} value: '{text}'")));
         };
         let midnight = parsed.hour == 0 && parsed.minute == 0 && parsed.second == 0 && parsed.micros == 0;
         if date && midnight {

@@ -1,5 +1,6 @@
 //! Date and time functions that need custom binding.
 
+use node_error_codes::{ER_INVALID_CAST, ER_TOO_BIG_PRECISION, ER_UNKNOWN_TIME_ZONE};
 use node_sql_functions::{MaxResultLength, Property, max_formatted_length};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall, Interval};
 use node_sql_parser::literals::fraction_digits;
@@ -114,7 +115,12 @@ fn current_time_call(
     let digits = match call.args.as_slice() {
         [] => 0,
         [Expr { kind: ExprKind::Int(digits @ 0..=6), .. }] => *digits as u8,
-        _ => return Err(SqlError::new(1426, "Too-big precision specified for 'now'. Maximum is 6.")),
+        _ => {
+            return Err(SqlError::new(
+                ER_TOO_BIG_PRECISION,
+                "Too-big precision specified for 'now'. Maximum is 6.",
+            ));
+        }
     };
     Ok(TypedExpr::new(sql!("{}({})", sql_function, digits), ty(digits)).not_null())
 }
@@ -317,10 +323,13 @@ impl Binder<'_> {
         let args = self.bind_args(call)?;
         let zone = args[1].string_literal().unwrap_or_default();
         if !matches!(zone, "UTC" | "+00:00") {
-            return Err(SqlError::new(1298, format!("Unknown or incorrect time zone: '{zone}'")));
+            return Err(SqlError::new(
+                ER_UNKNOWN_TIME_ZONE,
+                format!("Unknown or incorrect time zone: '{zone}'"),
+            ));
         }
         if !matches!(args[0].ty, ColumnType::Timestamp(_) | ColumnType::Null) {
-            return Err(SqlError::new(3998, "Cannot cast value to TIMESTAMP WITH TIME ZONE."));
+            return Err(SqlError::new(ER_INVALID_CAST, "Cannot cast value to TIMESTAMP WITH TIME ZONE."));
         }
         let converted =
             || sql!("convert_tz({},system_variable('session','time_zone'),'+00:00')", args[0].sql());

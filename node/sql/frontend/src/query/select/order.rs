@@ -1,5 +1,6 @@
 //! Binding of GROUP BY and ORDER BY.
 
+use node_error_codes::ER_AGGREGATE_ORDER_NON_AGG_QUERY;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, OrderItem, Select};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
@@ -63,7 +64,11 @@ impl Binder<'_> {
         let order = self.bind_order_by(order_by, items, !sort_before_assigning)?;
         if !grouped && self.has_aggregates() {
             let position = order_by.iter().position(|item| has_aggregate(&item.expr)).unwrap_or(0);
-            return Err(order_by_aggregate_error(3029, position, "the result of a non-aggregated query"));
+            return Err(order_by_aggregate_error(
+                ER_AGGREGATE_ORDER_NON_AGG_QUERY,
+                position,
+                "the result of a non-aggregated query",
+            ));
         }
         let assigns = |item: &OrderItem| item.expr.contains(|part| matches!(part.kind, ExprKind::Assign(..)));
         if sort_before_assigning && order_by.iter().any(assigns) {

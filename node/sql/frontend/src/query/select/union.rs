@@ -1,5 +1,6 @@
 //! Binding of UNION, INTERSECT, EXCEPT and VALUES.
 
+use node_error_codes::ER_AGGREGATE_ORDER_FOR_UNION;
 use node_sql_parser::ast::{Expr, ExprKind, OrderItem, Query, QueryBody, SetOp};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, flags};
@@ -414,7 +415,11 @@ impl Binder<'_> {
                 _ => self.bind_expr(&item.expr)?,
             };
             if self.has_aggregates() || has_aggregate_or_window(&item.expr) {
-                return Err(order_by_aggregate_error(3028, terms.len(), "a UNION, EXCEPT or INTERSECT"));
+                return Err(order_by_aggregate_error(
+                    ER_AGGREGATE_ORDER_FOR_UNION,
+                    terms.len(),
+                    "a UNION, EXCEPT or INTERSECT",
+                ));
             }
             terms.push(order_term(&value, item));
         }
