@@ -174,6 +174,10 @@ impl SqlError {
     pub fn is_conflict(&self) -> bool {
         self.effect == ErrorTransactionEffect::TransactionRolledBack
     }
+    /// Returns whether the same statement may succeed later.
+    pub fn is_transient(&self) -> bool {
+        node_error_codes::is_transient(self.code)
+    }
     /// Returns the reason if the statement should be retried.
     pub fn retry_reason(&self) -> Option<RetryReason> {
         match self.effect {

@@ -4,11 +4,7 @@ use std::mem::ManuallyDrop;
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, Row, Value};
-use node_error_codes::{
-    ER_BAD_DB_ERROR, ER_ERROR_DURING_COMMIT, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
-    ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT,
-    ER_READ_ONLY_MODE, ER_SERVER_SHUTDOWN,
-};
+use node_error_codes::{CR_SERVER_LOST, ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use sha2::{Digest, Sha256};
 
 /// Why a statement failed.
@@ -39,37 +35,22 @@ impl From<mysql::Error> for SqlError {
 }
 
 impl SqlError {
-    /// Returns whether the statement may have taken effect: the connection was lost, the storage did not
-    /// answer (1030, 1180, 3024), or the statement was interrupted (1053, 1317).
+    /// Returns whether the statement may have taken effect.
     pub fn has_unknown_outcome(&self) -> bool {
-        matches!(
-            self,
-            SqlError::Connection(_)
-                | SqlError::Server {
-                    code: ER_GET_ERRNO
-                        | ER_SERVER_SHUTDOWN
-                        | ER_ERROR_DURING_COMMIT
-                        | ER_QUERY_INTERRUPTED
-                        | ER_QUERY_TIMEOUT,
-                    ..
-                }
-        )
+        self.client_code().is_some_and(node_error_codes::has_unknown_outcome)
     }
 
-    /// Returns whether a retry may succeed. That includes a lock wait timeout (1205), a conflict (1213) and a
-    /// writer that has become a replica (1290, 1836).
+    /// Returns whether a retry may succeed.
     pub fn is_transient(&self) -> bool {
-        self.has_unknown_outcome()
-            || matches!(
-                self,
-                SqlError::Server {
-                    code: ER_LOCK_WAIT_TIMEOUT
-                        | ER_LOCK_DEADLOCK
-                        | ER_OPTION_PREVENTS_STATEMENT
-                        | ER_READ_ONLY_MODE,
-                    ..
-                }
-            )
+        self.client_code().is_some_and(node_error_codes::is_transient)
+    }
+
+    fn client_code(&self) -> Option<u16> {
+        match self {
+            SqlError::Server { code, .. } => Some(*code),
+            SqlError::Connection(_) => Some(CR_SERVER_LOST),
+            SqlError::UnexpectedResult(_) => None,
+        }
     }
 
     /// Removes the server's message, which can quote the statement.

@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use node_error_codes::{
-    CR_SERVER_LOST, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_OPTION_PREVENTS_STATEMENT,
-    ER_QUERY_TIMEOUT, ER_READ_ONLY_MODE, ER_UNKNOWN_ERROR,
-};
+use node_error_codes::{ER_QUERY_INTERRUPTED, ER_UNKNOWN_ERROR};
 use node_locks::Mutex;
 
 const USERS_MAX: usize = 1_000;
@@ -54,18 +51,8 @@ impl UserErrorStats {
         if errors.counts.len() < CODES_MAX || errors.counts.contains_key(&code) {
             *errors.counts.entry(code).or_default() += 1;
         }
-        // These errors call for a retry, unlike a duplicate key or a syntax error.
-        if matches!(
-            code,
-            ER_GET_ERRNO
-                | ER_UNKNOWN_ERROR
-                | ER_LOCK_WAIT_TIMEOUT
-                | ER_LOCK_DEADLOCK
-                | ER_OPTION_PREVENTS_STATEMENT
-                | ER_READ_ONLY_MODE
-                | CR_SERVER_LOST
-                | ER_QUERY_TIMEOUT
-        ) {
+        // A zero-downtime restart reports error 1105. A statement that a user has killed needs no recovery.
+        if code == ER_UNKNOWN_ERROR || node_error_codes::is_transient(code) && code != ER_QUERY_INTERRUPTED {
             errors.interrupted_since.get_or_insert_with(Instant::now);
             self.interruptions.fetch_add(1, Ordering::Release);
         }

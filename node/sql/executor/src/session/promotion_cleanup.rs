@@ -11,10 +11,7 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use node_error_codes::{
-    ER_CAPACITY_EXCEEDED, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE,
-    ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_TIMEOUT, ER_TABLE_DEF_CHANGED,
-};
+use node_error_codes::{ER_CAPACITY_EXCEEDED, ER_NO_SUCH_TABLE};
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::SqlResult;
 use node_sql_types::schema::TableName;
@@ -27,18 +24,6 @@ use crate::ddl::{TableSurvey, stored_name};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of tables that the status names.
 const WARNINGS_MAX: usize = 10;
-
-/// The errors of a rebuild that do not depend on the rows: outages, conflicts and concurrent schema changes.
-const TRANSIENT_ERRORS: [u16; 8] = [
-    ER_GET_ERRNO,
-    ER_NO_SUCH_TABLE,
-    ER_LOCK_WAIT_TIMEOUT,
-    ER_LOCK_DEADLOCK,
-    ER_OPTION_PREVENTS_STATEMENT,
-    ER_TABLE_DEF_CHANGED,
-    ER_QUERY_TIMEOUT,
-    ER_CAPACITY_EXCEEDED,
-];
 
 impl SessionManager {
     /// Starts a thread that rolls back the previous writer's unfinished schema changes and upgrades tables
@@ -135,8 +120,10 @@ impl SessionManager {
             Ok(()) => gauge.store(left.saturating_sub(group.len()), Ordering::Relaxed),
             // Another session is changing one of the tables.
             Err(error) if error.retry_reason().is_some() => {}
+            // These errors do not depend on the rows, so the user has nothing to correct.
             Err(error)
-                if TRANSIENT_ERRORS.contains(&error.code)
+                if error.is_transient()
+                    || matches!(error.code, ER_NO_SUCH_TABLE | ER_CAPACITY_EXCEEDED)
                     || group.iter().any(TableDef::needs_index_rebuild) =>
             {
                 return Err(error);

@@ -9,11 +9,6 @@ use std::time::{Duration, Instant};
 use node_api::blue_green::{MONITOR_GRACE_PERIOD, Phase, Side};
 use node_api::replication::{ReplicationCommand, ReplicationError, ReplicationStatus};
 use node_binlog_store::Progress;
-use node_error_codes::{
-    ER_ERROR_DURING_COMMIT, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
-    ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT, ER_SERVER_SHUTDOWN,
-    ER_TABLE_DEF_CHANGED,
-};
 use node_sql_catalog::context::KillSignal;
 use node_sql_catalog::replication::{ApplierActivity, SourceRecord};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -179,23 +174,6 @@ impl SessionManager {
     }
 }
 
-/// Returns whether applying the same event again may succeed.
-fn is_transient(error: &SqlError) -> bool {
-    error.retry_reason().is_some()
-        || matches!(
-            error.code,
-            ER_GET_ERRNO
-                | ER_SERVER_SHUTDOWN
-                | ER_ERROR_DURING_COMMIT
-                | ER_LOCK_WAIT_TIMEOUT
-                | ER_LOCK_DEADLOCK
-                | ER_OPTION_PREVENTS_STATEMENT
-                | ER_QUERY_INTERRUPTED
-                | ER_TABLE_DEF_CHANGED
-                | ER_QUERY_TIMEOUT
-        )
-}
-
 fn to_report(error: &SqlError, is_in_applier: bool) -> ReplicationError {
     /// The message may quote a value of any size.
     const MESSAGE_CHARS_MAX: usize = 1024;
@@ -263,7 +241,7 @@ impl Session {
         self.reset_transaction();
         let error = match &failure {
             Failure::Connection(_) => return Some(failure),
-            Failure::Applier(error) if is_transient(error) => return Some(failure),
+            Failure::Applier(error) if error.is_transient() => return Some(failure),
             // The position must show the transaction that has failed, so the earlier ones are applied first.
             _ if batched > 0 => {
                 *unbatched = batched + 1;
