@@ -14,6 +14,7 @@ pub mod scan_hints;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_sql_parser::StatementFacts;
 use node_sql_parser::ast::{
     DiagnosticItem, HandlerStatement, InsertKind, LoadDataFormat, LockStatement, RoleSelection, Show,
     Transaction, VariableScope, XaStatement,
@@ -385,6 +386,7 @@ pub struct StatementPlan {
     pub parameter_contexts: Vec<ParameterContext>,
     /// Warnings raised during translation.
     pub warnings: Vec<SqlError>,
+    pub facts: StatementFacts,
 }
 
 #[derive(Clone, Debug)]

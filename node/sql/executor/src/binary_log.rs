@@ -11,7 +11,9 @@ use node_binlog::Origin;
 use node_sql_catalog::context::SessionState;
 
 pub(crate) use rows::log_row;
-pub(crate) use statements::{CopiedRows, LoggedDdl, SourceDdl, SourceDdlLogging, log_expired_event};
+pub(crate) use statements::{
+    CopiedRows, LoggedDdl, SourceDdl, SourceDdlLogging, WrittenDdl, log_expired_event,
+};
 
 /// Returns `None` if the session has turned off `sql_log_bin`.
 fn origin(session: &SessionState) -> Option<Origin> {

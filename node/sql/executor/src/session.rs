@@ -82,6 +82,7 @@ use node_store_api::row_store::{Isolation, LockWait, RowStore, TxnOptions};
 use rusqlite::InterruptHandle;
 use serde::{Deserialize, Serialize};
 
+use crate::binary_log::WrittenDdl;
 use crate::connection::{BindValues, QueryEngine, translate_in_session};
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
@@ -191,8 +192,8 @@ pub struct Session {
     /// Whether planning has already waited for the commits that the current statement must see.
     is_caught_up: bool,
     plans: PlanCache,
-    /// The text of the DDL statement that is about to run.
-    ddl_text: String,
+    /// The DDL statement that is about to run.
+    written_ddl: WrittenDdl,
     replicated: Option<replicated_statements::ReplicatedStatement>,
     prepared: HashMap<u64, Arc<PreparedStatement>>,
     named: HashMap<String, Arc<PreparedStatement>>,

@@ -303,8 +303,13 @@ fn account(who: Option<&AccountName>, catalog: &dyn Catalog, ctx: &SessionContex
 }
 
 pub(crate) fn show_create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
+    format!("CREATE USER {}", account_definition(account, as_hex, sees_hash))
+}
+
+/// Returns an account's name with the clauses that CREATE USER and ALTER USER share.
+pub(crate) fn account_definition(account: &Account, as_hex: bool, sees_hash: bool) -> String {
     let credential = &account.credential;
-    let mut sql = format!("CREATE USER {} IDENTIFIED WITH '{}'", account.name.quoted(), credential.plugin());
+    let mut sql = format!("{} IDENTIFIED WITH '{}'", account.name.quoted(), credential.plugin());
     match credential.auth_string() {
         none if none.is_empty() => {}
         _ if !sees_hash => sql.push_str(" AS '<secret>'"),

@@ -91,7 +91,7 @@ pub fn translate(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementPl
 
 fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementPlan> {
     let mode = ctx.session.variables.sql_mode();
-    let ParsedStatement { statement, parameters, warnings, assigned } = parse_statement(sql, mode)?;
+    let ParsedStatement { statement, parameters, warnings, assigned, facts } = parse_statement(sql, mode)?;
     let mut binder = binder::Binder::new(ctx, sql);
     binder.input.is_client_statement = true;
     binder.parameters.contexts = vec![ParameterContext::AnyValue; parameters];
@@ -102,7 +102,14 @@ fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementP
         query.time_limit = time_limit;
     }
     let (cacheable, parameter_contexts) = (binder.output.cacheable, binder.parameters.contexts);
-    Ok(StatementPlan { statement, parameter_count: parameters, cacheable, parameter_contexts, warnings })
+    Ok(StatementPlan {
+        statement,
+        parameter_count: parameters,
+        cacheable,
+        parameter_contexts,
+        warnings,
+        facts,
+    })
 }
 
 /// Translates one statement or expression of a stored program.
@@ -119,7 +126,7 @@ fn parse_and_bind_program_statement(
     piece: &SqlFragment,
     ctx: &TranslateContext<'_>,
 ) -> SqlResult<StatementPlan> {
-    let ParsedStatement { mut statement, parameters, assigned, .. } =
+    let ParsedStatement { mut statement, parameters, assigned, facts, .. } =
         parse_statement(&piece.text, program.sql_mode)?;
     if let (ast::Statement::Set(items), Some(position)) = (&mut statement, piece.assignment) {
         *items = vec![items.swap_remove(position)];
@@ -150,6 +157,7 @@ fn parse_and_bind_program_statement(
         cacheable,
         parameter_contexts: Vec::new(),
         warnings: Vec::new(),
+        facts,
     })
 }
 

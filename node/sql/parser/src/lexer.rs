@@ -39,6 +39,17 @@ pub enum TokenKind {
     End,
 }
 
+impl TokenKind {
+    /// Returns whether this is the unquoted word, in any case.
+    pub fn is_word(&self, word: &str) -> bool {
+        matches!(self, Self::Word(own) if own.eq_ignore_ascii_case(word))
+    }
+
+    pub fn is_any_word(&self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.is_word(word))
+    }
+}
+
 /// A token and its byte range in the statement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Token {

@@ -11,6 +11,7 @@ pub mod ast;
 pub mod column_types;
 pub mod credentials;
 mod deprecations;
+mod facts;
 pub mod functions;
 pub mod identifiers;
 pub mod lexer;
@@ -29,6 +30,7 @@ use node_sql_types::schema::programs::{Routine, RoutineCharacteristics, View};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::ColumnType;
 
+pub use facts::StatementFacts;
 pub use parser::ddl::table_option_order;
 pub use parser::hints::{statement_time_limit, variable_hints};
 pub use parser::partitions::{assign_subpartitions, numbered_partitions};

@@ -29,6 +29,7 @@ use node_sql_types::sql_mode::SqlMode;
 
 use crate::ast::{Command, QualifiedName, Statement};
 use crate::deprecations::deprecation_warnings;
+use crate::facts::StatementFacts;
 use crate::functions::is_space_sensitive_function;
 use crate::identifiers::check_table_name;
 use crate::lexer::{Token, TokenKind, replace_non_bmp, syntax_error, tokenize, tokenize_until_error};
@@ -69,6 +70,7 @@ pub(crate) struct Parser<'a> {
     parameters: usize,
     /// The target variable of each `:=` parsed so far.
     assigned: Vec<String>,
+    facts: StatementFacts,
     /// Warnings about optimizer hints.
     pub(crate) hint_warnings: Vec<SqlError>,
     /// The name of the column being defined, for error messages about its type.
@@ -89,6 +91,7 @@ pub struct ParsedStatement {
     pub warnings: Vec<SqlError>,
     /// The user variables that the statement's expressions assign, without duplicates.
     pub assigned: Vec<String>,
+    pub facts: StatementFacts,
 }
 
 pub fn parse_statement(text: &str, mode: SqlMode) -> SqlResult<ParsedStatement> {
@@ -99,21 +102,24 @@ pub fn parse_statement(text: &str, mode: SqlMode) -> SqlResult<ParsedStatement> 
         // A statement that contains only a comment is a no-op.
         return match text.trim() {
             "" => Err(SqlError::empty_query()),
-            _ => {
-                let statement = Command::NoOp.into();
-                Ok(ParsedStatement { statement, parameters: 0, warnings: Vec::new(), assigned: Vec::new() })
-            }
+            _ => Ok(ParsedStatement {
+                statement: Command::NoOp.into(),
+                parameters: 0,
+                warnings: Vec::new(),
+                assigned: Vec::new(),
+                facts: parser.facts,
+            }),
         };
     }
     let statement = parser.parse_any_statement()?;
     parser.skip_op(";");
     parser.reject_if(parser.peek() != &TokenKind::End)?;
-    let Parser { parameters, mut assigned, hint_warnings, .. } = parser;
+    let Parser { parameters, mut assigned, facts, hint_warnings, .. } = parser;
     assigned.sort_unstable();
     assigned.dedup();
     let mut warnings = deprecation_warnings(text, mode, &tokens);
     warnings.extend(hint_warnings);
-    Ok(ParsedStatement { statement, parameters, warnings, assigned })
+    Ok(ParsedStatement { statement, parameters, warnings, assigned, facts })
 }
 
 /// If the statement has a syntax error before its first lexical error, returns the syntax error, because
@@ -205,7 +211,7 @@ impl<'a> Parser<'a> {
         if self.height > MAX_EXPRESSION_HEIGHT { Err(SqlError::nested_too_deeply()) } else { Ok(()) }
     }
     pub(crate) fn is_word_at(&self, ahead: usize, word: &str) -> bool {
-        matches!(self.peek_ahead(ahead), TokenKind::Word(w) if w.eq_ignore_ascii_case(word))
+        self.peek_ahead(ahead).is_word(word)
     }
     pub(crate) fn is_word(&self, word: &str) -> bool {
         self.is_word_at(0, word)

@@ -94,7 +94,7 @@ fn redact(sql: &str, mode: SqlMode, depth: usize) -> Option<String> {
 /// follows the last token.
 fn first_password_offset(all: &[Token], unreadable: bool) -> Option<usize> {
     let token = |at: usize| all.get(at).map_or(&TokenKind::End, |token| &token.tok);
-    let is = |at: usize, words: &[&str]| matches!(token(at), TokenKind::Word(word) if words.iter().any(|known| known.eq_ignore_ascii_case(word)));
+    let is = |at: usize, words: &[&str]| token(at).is_any_word(words);
     let is_text =
         |at: usize| matches!(token(at), TokenKind::Str(_)) || unreadable && *token(at) == TokenKind::End;
     // In a query or DML statement, PASSWORD is a column name.

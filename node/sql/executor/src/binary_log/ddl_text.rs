@@ -7,7 +7,7 @@ use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_frontend::has_generated_primary_key;
 use node_sql_parser::ast::{AccountChange, AccountSpec, AlterAction, EventSpec, OldPassword};
-use node_sql_parser::lexer::{Token, TokenKind, tokenize, without_version_conditions};
+use node_sql_parser::lexer::{tokenize, without_version_conditions};
 use node_sql_parser::rewrite_for_replica;
 use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -21,7 +21,7 @@ use node_tables::definition::{IndexDef, TableDef, column_ordinals};
 
 use super::LoggedDdl;
 use super::definition_change::DefinitionChange;
-use crate::show::{create_table, format_schedule, show_create_user};
+use crate::show::{account_definition, create_table, format_schedule, show_create_user};
 
 pub(super) fn qualified_name(database: &str, name: &str) -> String {
     format!("`{}`.`{}`", database.replace('`', "``"), name.replace('`', "``"))
@@ -54,13 +54,6 @@ pub(super) fn drop_superseded_indexes(change: &DefinitionChange, actions: &[Alte
 }
 
 impl LoggedDdl {
-    /// Returns whether the statement has this sequence of keywords, for a clause that leaves no trace in the plan.
-    pub(super) fn has_keywords(&self, keywords: &[&str], mode: SqlMode) -> SqlResult<bool> {
-        let matches =
-            |tokens: &[Token]| tokens.iter().zip(keywords).all(|(token, word)| is_word(token, word));
-        Ok(tokenize(&self.text, mode)?.windows(keywords.len()).any(matches))
-    }
-
     /// Returns whether a new table is logged as it is stored, because the statement does not describe it to a replica.
     pub(super) fn logs_stored_definition(
         &self,
@@ -72,8 +65,7 @@ impl LoggedDdl {
             Ddl::CreateTable { select: Some(_), .. } | Ddl::CreateTableLike { .. } => Ok(true),
             Ddl::CreateTable { .. } => {
                 // An engine such as MyISAM drops its foreign keys, which InnoDB would enforce.
-                let has_dropped_keys = change.new.foreign_keys.is_empty()
-                    && self.has_keywords(&["FOREIGN"], variables.sql_mode())?;
+                let has_dropped_keys = change.new.foreign_keys.is_empty() && self.facts.declares_foreign_key;
                 let has_generated_key = variables.is_enabled("sql_generate_invisible_primary_key")
                     && has_generated_primary_key(&change.new);
                 Ok(has_dropped_keys || has_generated_key || self.needs_zone_name(Some(change), variables)?)
@@ -145,8 +137,8 @@ fn changed_accounts(txn: &mut dyn StoreTxn, specs: &[AccountSpec]) -> SqlResult<
 
 /// The administrator is not created by a statement, so a replica may lack the account.
 fn alter_user(account: Account) -> String {
-    let create = show_create_user(&Account { default_roles: Vec::new(), ..account }, true, true);
-    create.replacen("CREATE USER", "ALTER USER IF EXISTS", 1)
+    let account = Account { default_roles: Vec::new(), ..account };
+    format!("ALTER USER IF EXISTS {}", account_definition(&account, true, true))
 }
 
 fn old_password_text(account: &Account, change: OldPassword) -> String {
@@ -157,10 +149,6 @@ fn old_password_text(account: &Account, change: OldPassword) -> String {
         OldPassword::Discard => "DISCARD OLD PASSWORD".to_owned(),
     };
     format!("ALTER USER IF EXISTS {} {clause}", account.name.quoted())
-}
-
-fn is_word(token: &Token, keyword: &str) -> bool {
-    matches!(&token.tok, TokenKind::Word(word) if word.eq_ignore_ascii_case(keyword))
 }
 
 /// Replaces the expressions in an event's schedule with their values.
@@ -176,8 +164,8 @@ fn with_definer(text: &str, definer: &str, mode: SqlMode) -> SqlResult<String> {
     let keywords = ["DEFINER", "SQL", "VIEW", "PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"];
     let tokens = tokenize(text, mode)?;
     let mut text = text.to_owned();
-    if let Some(next) = tokens.iter().find(|token| keywords.iter().any(|keyword| is_word(token, keyword)))
-        && !is_word(next, "DEFINER")
+    if let Some(next) = tokens.iter().find(|token| token.tok.is_any_word(&keywords))
+        && !next.tok.is_word("DEFINER")
     {
         text.insert_str(next.start, &format!("DEFINER={} ", AccountName::from_definer(definer).quoted()));
     }

@@ -13,6 +13,7 @@ use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::replication::SourceRecord;
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::variables::SessionVariables;
+use node_sql_parser::StatementFacts;
 use node_sql_parser::ast::{AlterAction, PartitionChange};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_string;
@@ -70,12 +71,20 @@ pub(crate) struct SourceDdl {
     pub(crate) insert_order: InsertOrder,
 }
 
+/// A DDL statement as the client sent it.
+#[derive(Clone, Default)]
+pub(crate) struct WrittenDdl {
+    pub(crate) text: String,
+    pub(crate) facts: StatementFacts,
+}
+
 /// A DDL statement that is logged if the log is on when it commits.
 #[derive(Clone)]
 pub(crate) struct LoggedDdl {
     pub(super) ddl: Ddl,
     /// The text that the client sent.
     pub(super) text: String,
+    pub(super) facts: StatementFacts,
     /// The tables whose definitions the statement changes. A new name comes last.
     pub(super) targets: Vec<TableName>,
     /// Set once the statement has rebuilt a table with rows.
@@ -84,8 +93,14 @@ pub(crate) struct LoggedDdl {
 }
 
 impl LoggedDdl {
-    pub(crate) fn new(ddl: &Ddl, text: String, targets: Vec<TableName>, source: Option<SourceDdl>) -> Self {
-        Self { ddl: ddl.clone(), text, targets, copied_rows: None, source }
+    pub(crate) fn new(
+        ddl: &Ddl,
+        written: WrittenDdl,
+        targets: Vec<TableName>,
+        source: Option<SourceDdl>,
+    ) -> Self {
+        let WrittenDdl { text, facts } = written;
+        Self { ddl: ddl.clone(), text, facts, targets, copied_rows: None, source }
     }
 
     /// Call this after the transaction's last write.
@@ -110,7 +125,7 @@ impl LoggedDdl {
         let change = change.as_ref();
         if let Some(change) = change {
             check_definition(change, self.actions(), txn)?;
-            if self.has_keywords(&["CONVERT", "TO"], engine.context.session.lock().variables.sql_mode())? {
+            if self.facts.converts_charset {
                 check_charset_conversion(change)?;
             }
         }
@@ -188,8 +203,7 @@ impl LoggedDdl {
             let variables = &engine.context.session.lock().variables;
             numbers_rows && source.has_auto_increment_step
                 || self.may_differ_from_mysql(&change, variables, has_same_order)?
-                || self.has_keywords(&["CONVERT", "TO"], variables.sql_mode())?
-                    && check_charset_conversion(&change).is_err()
+                || self.facts.converts_charset && check_charset_conversion(&change).is_err()
         };
         let rows = index_range(old.id, ROW_INDEX);
         if !may_differ
@@ -223,11 +237,7 @@ impl LoggedDdl {
         match self.copied_rows {
             None => Ok(false),
             Some(CopiedRows::Unrepeatable) => Ok(true),
-            Some(CopiedRows::NumberedInInsertOrder)
-                if !has_same_order || self.has_keywords(&["ORDER", "BY"], variables.sql_mode())? =>
-            {
-                Ok(true)
-            }
+            Some(CopiedRows::NumberedInInsertOrder) if !has_same_order || self.facts.orders_rows => Ok(true),
             Some(_) => has_unrepeatable_expression(change, variables),
         }
     }

@@ -70,7 +70,7 @@ impl StatementRunner for ProcedureRunner<'_> {
                 translate_program_statement(program, piece, ctx)
             })
         })
-        .inspect(|plan| self.session.note_ddl_text(&plan.statement, &piece.text))
+        .inspect(|plan| self.session.note_written_ddl(plan, &piece.text))
         .map_err(|error| self.session.commit_before_invalid_ddl(&piece.text, error))
     }
     fn read(

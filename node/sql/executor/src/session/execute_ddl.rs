@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::plan::{Ddl, Statement};
+use node_sql_catalog::plan::{Ddl, Statement, StatementPlan};
 use node_sql_frontend::is_committing_ddl;
 use node_sql_parser::ast::{AccountChange, AlterAction};
 use node_sql_types::accounts::{Grant, GrantLevel, Privileges};
@@ -15,7 +15,7 @@ use node_tables::catalog_rows::table_version_stamp;
 
 use super::locks::ddl_targets;
 use super::{ResultSink, Session};
-use crate::binary_log::LoggedDdl;
+use crate::binary_log::{LoggedDdl, WrittenDdl};
 use crate::connection::{BindValues, translate_in_session};
 use crate::ddl::DdlExecutor;
 use crate::dml::DmlResult;
@@ -75,9 +75,9 @@ impl Session {
             }
             _ => None,
         };
-        let text = std::mem::take(&mut self.ddl_text);
+        let written = std::mem::take(&mut self.written_ddl);
         let source = self.replicated.as_ref().map(|statement| statement.source.clone());
-        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, text, ddl_targets(ddl), source));
+        let mut logged = is_permanent.then(|| LoggedDdl::new(ddl, written, ddl_targets(ddl), source));
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };
@@ -134,7 +134,7 @@ impl Session {
         if current.is_some_and(|table| table_version_stamp(&table) == *planned_stamp) {
             return Ok(None);
         }
-        match translate_in_session(&self.context, &self.ddl_text, &view)?.statement {
+        match translate_in_session(&self.context, &self.written_ddl.text, &view)?.statement {
             Statement::Ddl(ddl) => Ok(Some(ddl)),
             _ => Err(SqlError::stale_definition()),
         }
@@ -147,9 +147,9 @@ impl Session {
         if is_committing_ddl(sql, mode) { self.commit().err().unwrap_or(error) } else { error }
     }
 
-    pub(super) fn note_ddl_text(&mut self, statement: &Statement, text: &str) {
-        if matches!(statement, Statement::Ddl(_) | Statement::Event(_)) {
-            text.clone_into(&mut self.ddl_text);
+    pub(super) fn note_written_ddl(&mut self, plan: &StatementPlan, text: &str) {
+        if matches!(plan.statement, Statement::Ddl(_) | Statement::Event(_)) {
+            self.written_ddl = WrittenDdl { text: text.to_owned(), facts: plan.facts };
         }
     }
 

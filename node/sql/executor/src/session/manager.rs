@@ -21,6 +21,7 @@ use super::plan_cache::PlanCache;
 use super::store::SessionStore;
 use super::transactions::TransactionState;
 use super::{Session, SessionInterrupt, now_micros};
+use crate::binary_log::WrittenDdl;
 use crate::connection::QueryEngine;
 use crate::information_schema::conflicts::{ConflictDescription, describe_conflicts};
 use crate::information_schema::upgrade_prechecks::upgrade_refusal;
@@ -176,7 +177,7 @@ impl SessionManager {
             catalog_at_plan: 0,
             is_caught_up: false,
             plans: PlanCache::default(),
-            ddl_text: String::new(),
+            written_ddl: WrittenDdl::default(),
             replicated: None,
             prepared: HashMap::new(),
             named: HashMap::new(),

@@ -8,8 +8,8 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_parser::ast::{Command, DdlCommand, EventSpec, Statement, VariableScope};
-use node_sql_parser::lexer::{TokenKind, decode_statement, tokenize};
-use node_sql_parser::{parse, without_overrides};
+use node_sql_parser::lexer::decode_statement;
+use node_sql_parser::{parse, parse_statement, without_overrides};
 use node_sql_types::accounts::AccountName;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -33,17 +33,6 @@ const ROW_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', timestamp =
 pub(super) struct ReplicatedStatement {
     pub(super) source: SourceDdl,
     invoker: Option<AccountName>,
-}
-
-/// Returns whether a statement names the character set utf8mb4 without a collation.
-fn uses_default_utf8mb4_collation(text: &str, mode: SqlMode) -> SqlResult<bool> {
-    let is = |token: &TokenKind, word: &str| matches!(token, TokenKind::Word(text) | TokenKind::Quoted(text) | TokenKind::Str(text) if text.eq_ignore_ascii_case(word));
-    let tokens: Vec<_> = tokenize(text, mode)?
-        .into_iter()
-        .map(|token| token.tok)
-        .filter(|token| !is(token, "DEFAULT"))
-        .collect();
-    Ok(tokens.windows(2).any(|pair| is(&pair[0], "utf8mb4") && !is(&pair[1], "COLLATE")))
 }
 
 /// Returns whether a source's changes of a table are ignored. Amazon RDS logs those of its own tables, such as its
@@ -103,7 +92,9 @@ impl Session {
         let text = self.charsets().0.map_or_else(|| decode_statement(text), |charset| charset.decode(text));
         let mode = self.context.session.lock().variables.sql_mode();
         let text = without_overrides(&text, mode)?;
-        if has_other_default && uses_default_utf8mb4_collation(&text, mode)? {
+        // The statement's own execution reports a syntax error.
+        let facts = parse_statement(&text, mode).map(|parsed| parsed.facts).unwrap_or_default();
+        if has_other_default && facts.uses_default_utf8mb4_collation {
             return Err(unsupported_event(
                 "a statement that depends on default_collation_for_utf8mb4",
                 "Run it here with COLLATE clauses and sql_log_bin = 0, and skip it",
@@ -112,8 +103,8 @@ impl Session {
         // The event of CREATE DATABASE names the database that does not exist yet.
         let database = self.schema_view().database(&fold_name(event.schema().into_owned()))?;
         let accounts = self.schema_view().accounts()?;
-        let names_invoker = text.to_ascii_uppercase().contains("CURRENT_USER");
-        let account = invoker.as_ref().filter(|_| names_invoker).and_then(|name| accounts.get(name));
+        let account =
+            invoker.as_ref().filter(|_| facts.names_current_user).and_then(|name| accounts.get(name));
         self.run_as(account.unwrap_or(&Account::default()));
         {
             let mut session = self.context.session.lock();

@@ -29,6 +29,7 @@ fn account_statement(change: AccountChange) -> Statement {
 impl Parser<'_> {
     /// Parses `'user'@'host'`, `user` or `CURRENT_USER()`. The current user is returned as an empty name.
     pub(crate) fn parse_account_name(&mut self) -> SqlResult<AccountName> {
+        self.facts.names_current_user |= self.is_word("CURRENT_USER");
         if self.skip_any_keyword(&["CURRENT_USER", "USER"]).is_some() {
             if self.skip_op("(") {
                 self.expect_op(")")?;

@@ -161,6 +161,7 @@ impl Parser<'_> {
             return self.parse_alter_column();
         }
         if self.skip_word("CONVERT TO") {
+            self.facts.converts_charset = true;
             let mut spec = CollationSpec::default();
             self.parse_charset_or_collate(&mut spec)?;
             self.reject_if(spec.charset.is_none())?;
@@ -168,6 +169,7 @@ impl Parser<'_> {
             return Ok(AlterItem::Convert(spec));
         }
         if self.skip_word("ORDER BY") {
+            self.facts.orders_rows = true;
             let mut columns = Vec::new();
             loop {
                 columns.push(self.parse_column_name()?.1);

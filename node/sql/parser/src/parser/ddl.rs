@@ -385,6 +385,7 @@ impl Parser<'_> {
             return Ok(TableElement::Index(IndexSpec { name, unique: true, primary: true, ..index }));
         }
         if self.skip_word("FOREIGN KEY") {
+            self.facts.declares_foreign_key = true;
             let index_name = if self.is_op("(") { None } else { Some(self.parse_identifier()?) };
             let columns = self.parse_paren_list(Self::parse_identifier)?;
             let key = self.parse_references(columns)?;
@@ -654,7 +655,7 @@ impl Parser<'_> {
             let first = self.at;
             let default = self.skip_word("DEFAULT");
             if self.skip_option_name("CHARSET") || self.skip_option_name("CHARACTER SET") {
-                let charset = self.parse_identifier_or_string()?;
+                let charset = self.parse_charset_name()?;
                 if let Some(other) = &options.collation.charset
                     && Collation::default_for_charset(other) != Collation::default_for_charset(&charset)
                 {

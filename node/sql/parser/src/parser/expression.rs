@@ -408,6 +408,7 @@ impl Parser<'_> {
     fn parse_identifier_or_keyword_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
         let upper = word.to_ascii_uppercase();
         let called = self.is_op_at(1, "(");
+        self.facts.names_current_user |= upper == "CURRENT_USER";
         let kind = match upper.as_str() {
             "NULL" => ExprKind::Null,
             "TRUE" => ExprKind::Bool(true),
@@ -527,7 +528,7 @@ impl Parser<'_> {
             }
             self.expect_word("AS")?;
         } else if self.skip_word("USING") {
-            return Ok(ExprKind::Using(inner, self.parse_identifier_or_string()?.to_ascii_lowercase()));
+            return Ok(ExprKind::Using(inner, self.parse_charset_name()?.to_ascii_lowercase()));
         } else {
             self.expect_op(",")?;
         }

@@ -135,7 +135,7 @@ impl Parser<'_> {
             "char" => {
                 function.args = self.parse_list(Self::parse_expr)?;
                 function.keyword = self
-                    .parse_if_keyword("USING", Self::parse_identifier_or_string)?
+                    .parse_if_keyword("USING", Self::parse_charset_name)?
                     .map(|name| name.to_ascii_lowercase());
             }
             "weight_string" => {

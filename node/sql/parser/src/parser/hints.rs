@@ -8,7 +8,7 @@ use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
 use crate::ast::{QueryBody, Statement};
-use crate::lexer::{Token, TokenKind, tokenize};
+use crate::lexer::{TokenKind, tokenize};
 
 /// The variables that `SET_VAR` changes for one statement. MySQL's others only tune its optimizer and buffers.
 const HINTED_VARIABLES: &[&str] = &[
@@ -57,15 +57,14 @@ pub fn variable_hints(text: &str, mode: SqlMode) -> Vec<(&'static str, String)> 
     let Some(tokens) = text.contains("/*+").then(|| tokenize(text, mode).ok()).flatten() else {
         return assignments;
     };
-    let is_any = |token: &Token, words: &[&str]| matches!(&token.tok, TokenKind::Word(word) if words.iter().any(|it| word.eq_ignore_ascii_case(it)));
     if matches!(&tokens[..], [first, second, ..]
-        if is_any(first, &["CREATE", "ALTER"]) && !is_any(second, &["TABLE", "TEMPORARY"]))
+        if first.tok.is_any_word(&["CREATE", "ALTER"]) && !second.tok.is_any_word(&["TABLE", "TEMPORARY"]))
     {
         return assignments;
     }
     let gaps = tokens
         .windows(2)
-        .filter(|pair| is_any(&pair[0], &["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE"]));
+        .filter(|pair| pair[0].tok.is_any_word(&["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE"]));
     for hints in gaps.filter_map(|pair| tokenize_hints(text.get(pair[0].end..pair[1].start)?, mode)) {
         for hint in hints.split(|token| *token == TokenKind::Op(")")) {
             let [

@@ -227,10 +227,17 @@ impl Parser<'_> {
         Ok(ColumnType::VarChar { length: self.parse_length()? as u32, collation: Collation::default() })
     }
 
+    pub(super) fn parse_charset_name(&mut self) -> SqlResult<String> {
+        let name = self.parse_identifier_or_string()?;
+        let has_collation = self.is_word_at(usize::from(self.is_word("DEFAULT")), "COLLATE");
+        self.facts.uses_default_utf8mb4_collation |= name.eq_ignore_ascii_case("utf8mb4") && !has_collation;
+        Ok(name)
+    }
+
     /// Parses `CHARACTER SET x` or `COLLATE x`. Returns false if neither is next.
     pub(crate) fn parse_charset_or_collate(&mut self, spec: &mut CollationSpec) -> SqlResult<bool> {
         if self.skip_word("CHARSET") || self.skip_word("CHARACTER SET") || self.skip_word("CHAR SET") {
-            spec.charset = Some(self.parse_identifier_or_string()?);
+            spec.charset = Some(self.parse_charset_name()?);
         } else if self.skip_word("COLLATE") {
             spec.collation = Some(self.parse_identifier_or_string()?);
         } else {
