@@ -192,7 +192,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     (&["borealis_binlog_max_bytes"], LOG_TESTS, "stalled_reader_holds_back_neither_writes_nor_retention"),
     (
         &["borealis_binlog_retention_hours"],
-        include_str!("../../sql/executor/src/session/binary_log_agent.rs"),
+        include_str!("../../sql/executor/src/binary_log/agent.rs"),
         "files_are_purged_after_the_retention_period",
     ),
     (

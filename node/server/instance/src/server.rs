@@ -21,7 +21,7 @@ use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
 use node_sql::ConflictDescription;
 use node_sql::EventScheduler;
 use node_sql::forward::WriteForwardingEndpoint;
-use node_sql::session::{BinaryLogAgent, ReplicationAgent};
+use node_sql::{BinaryLogAgent, ReplicationAgent};
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo, needs_restart};
@@ -277,7 +277,7 @@ impl MysqlServer {
         self.backend.sessions.table_warnings()
     }
     pub(crate) fn replication_status(&self) -> Option<ReplicationStatus> {
-        self.backend.sessions.replication_status()
+        self.replication_agent.lock().as_ref()?.status()
     }
     /// Updates the server's role. Call this whenever the instance becomes a writer or a replica.
     pub(crate) fn set_writer(&self, writer: bool) {
@@ -369,7 +369,7 @@ impl MysqlServer {
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         self.adopt_volume_settings(create)?;
         // A prepared XA transaction can block this, and only a client can end it.
-        let configure_log = || self.backend.sessions.configure_binary_log(Arc::default());
+        let configure_log = || BinaryLogAgent::configure(&self.backend.sessions, Arc::default());
         if let Err(error) = self.settings.with_stored_settings(configure_log) {
             tracing::warn!(%error, "cannot apply the cluster's settings yet; retrying in the background");
         }

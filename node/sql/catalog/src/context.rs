@@ -292,9 +292,34 @@ impl KillSignal {
     }
 }
 
+/// On whose behalf a session runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SessionKind {
+    /// A connection of a client, or the session on the writer that runs its forwarded writes.
+    Client,
+    /// One run of a scheduled event.
+    Event,
+    /// The applier of inbound replication.
+    Applier,
+    /// Other work of the server, such as garbage collection.
+    Internal,
+}
+
+impl SessionKind {
+    /// Returns whether the session runs a user's statements. Only such a session has a connection ID, appears in
+    /// `performance_schema`, and is kept from writing by a blue/green deployment.
+    pub fn runs_user_statements(self) -> bool {
+        match self {
+            Self::Client | Self::Event => true,
+            Self::Applier | Self::Internal => false,
+        }
+    }
+}
+
 /// Per-session state that statements and SQL functions read and modify.
 #[derive(Clone)]
 pub struct SessionState {
+    pub kind: SessionKind,
     /// The value of CONNECTION_ID().
     pub connection_id: u64,
     /// The user name that the client sent.
@@ -384,8 +409,9 @@ pub struct StatementState {
 }
 
 impl SessionState {
-    pub fn new(connection_id: u64, account: Account, instance: &InstanceState) -> Self {
+    pub fn new(kind: SessionKind, connection_id: u64, account: Account, instance: &InstanceState) -> Self {
         SessionState {
+            kind,
             connection_id,
             user: String::new(),
             client_host: String::new(),

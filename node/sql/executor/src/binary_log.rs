@@ -1,5 +1,6 @@
-//! Turns row changes and DDL into binary log events. [`node_binlog_store`] stores them.
+//! Turns row changes and DDL into binary log events. [`node_binlog_store`] stores them, and `agent` maintains the log.
 
+mod agent;
 mod ddl_settings;
 mod ddl_text;
 mod definition_change;
@@ -10,6 +11,8 @@ mod statements;
 use node_binlog::Origin;
 use node_sql_catalog::context::SessionState;
 
+pub use agent::BinaryLogAgent;
+pub(crate) use agent::LogAgentState;
 pub(crate) use rows::log_row;
 pub(crate) use statements::{
     CopiedRows, LoggedDdl, SourceDdl, SourceDdlLogging, WrittenDdl, log_expired_event,

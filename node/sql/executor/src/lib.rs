@@ -42,6 +42,8 @@ mod virtual_table;
 
 pub use node_sql_parser::lexer::decode_statement;
 
+pub use binary_log::BinaryLogAgent;
 pub use events::EventScheduler;
 pub use information_schema::conflicts::ConflictDescription;
 pub use node_sql_functions as functions;
+pub use replication::ReplicationAgent;

@@ -5,10 +5,9 @@
 //! is retried a few times (`borealis_autocommit_retries`). Explicit transactions are never retried.
 
 mod alter_system;
-mod applier;
+mod applier_session;
 mod background_tasks;
 mod binary_log;
-mod binary_log_agent;
 mod call;
 mod check_table;
 mod checksum;
@@ -37,8 +36,6 @@ mod plan_cache;
 pub(crate) mod prepared_statement;
 mod privileges;
 mod promotion_cleanup;
-mod replicated_statements;
-mod replication_agent;
 mod replication_commands;
 mod settings;
 mod statement_lifecycle;
@@ -88,14 +85,13 @@ use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
 use crate::session::prepared_statement::PreparedStatement;
 use crate::virtual_table::SharedTxnState;
+pub(crate) use applier_session::ApplierSession;
 use background_tasks::BackgroundTasks;
 pub use binary_log::EventSink;
-pub use binary_log_agent::BinaryLogAgent;
 pub use forward::ForwardedStatementHandler;
 use locks::ExplicitLocks;
 pub use manager::SessionManager;
 use plan_cache::{CachedPlan, PlanCache, PlanCacheDependencies};
-pub use replication_agent::ReplicationAgent;
 use store::SessionStore;
 
 /// The status reported to the client when a statement completes.
@@ -194,7 +190,7 @@ pub struct Session {
     plans: PlanCache,
     /// The DDL statement that is about to run.
     written_ddl: WrittenDdl,
-    replicated: Option<replicated_statements::ReplicatedStatement>,
+    replicated: Option<applier_session::ReplicatedStatement>,
     prepared: HashMap<u64, Arc<PreparedStatement>>,
     named: HashMap<String, Arc<PreparedStatement>>,
     /// Tables opened with HANDLER, by alias.

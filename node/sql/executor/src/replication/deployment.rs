@@ -86,8 +86,8 @@ impl QueryEngine {
         if self.unfenced_at.get() == Some(version) {
             return Ok(());
         }
-        let is_internal = self.context.session.lock().connection_id == 0;
-        if !is_internal
+        let kind = self.context.session.lock().kind;
+        if kind.runs_user_statements()
             && Deployment::load(&*self.store, &self.context.instance)?.is_some_and(|it| !it.accepts_writes())
         {
             return Err(SqlError::fenced());

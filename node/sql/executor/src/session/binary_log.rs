@@ -163,7 +163,7 @@ impl Session {
             }
             if kill.wait(POLL_INTERVAL)
                 || instance.host.has_client_left(registration.connection)
-                || self.background.is_stopping.load(Relaxed)
+                || self.background.log_agent.is_stopping()
             {
                 return Err(SqlError::disconnect());
             }

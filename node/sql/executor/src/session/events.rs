@@ -7,6 +7,7 @@ use node_error_codes::{
     ER_EVENT_ENDS_BEFORE_STARTS, ER_EVENT_INTERVAL_NOT_POSITIVE_OR_TOO_BIG, ER_WRONG_VALUE,
 };
 use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::SessionKind;
 use node_sql_catalog::plan::{Ddl, EventChange, Query, ScheduleSpec};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_parser::ast::EventSpec;
@@ -49,6 +50,7 @@ impl SessionManager {
             return Err(SqlError::unknown_definer(definer.grantee()));
         };
         let mut session = self.create_session(
+            SessionKind::Event,
             NEXT_EVENT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed),
             &definer.user,
             &definer.host,

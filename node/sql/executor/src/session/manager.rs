@@ -8,7 +8,9 @@ use node_error_codes::{ER_ACCESS_DENIED_ERROR, ER_SERVER_SHUTDOWN};
 use node_locks::Mutex;
 use node_sql_catalog::accounts::{Account, Accounts};
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState, StatementState};
+use node_sql_catalog::context::{
+    InstanceState, KillSignal, SessionContext, SessionKind, SessionState, StatementState,
+};
 use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::VolumeSettings;
@@ -21,11 +23,11 @@ use super::plan_cache::PlanCache;
 use super::store::SessionStore;
 use super::transactions::TransactionState;
 use super::{Session, SessionInterrupt, now_micros};
-use crate::binary_log::WrittenDdl;
+use crate::binary_log::{LogAgentState, WrittenDdl};
 use crate::connection::QueryEngine;
 use crate::information_schema::conflicts::{ConflictDescription, describe_conflicts};
 use crate::information_schema::upgrade_prechecks::upgrade_refusal;
-use crate::schema::SchemaCache;
+use crate::schema::{SchemaCache, SchemaView};
 use crate::virtual_table::SystemTableProvider;
 
 /// Opens sessions and holds the state that all sessions of an instance share.
@@ -49,6 +51,19 @@ impl SessionManager {
         let schema = Arc::new(SchemaCache::new(store.clone(), instance.clone()));
         let incarnation = RandomState::new().build_hasher().finish();
         Self { store, instance, schema, incarnation, background: Arc::default() }
+    }
+    pub(crate) fn store(&self) -> &dyn RowStore {
+        &*self.store
+    }
+    pub(crate) fn instance(&self) -> &InstanceState {
+        &self.instance
+    }
+    /// Returns the catalog without any session's temporary tables.
+    pub(crate) fn catalog(&self) -> SchemaView {
+        self.schema.catalog_view_for_login()
+    }
+    pub(crate) fn log_agent_state(&self) -> &LogAgentState {
+        &self.background.log_agent
     }
     /// Changes the administrator's name or password. This takes effect at the next login.
     pub fn set_administrator(&self, user: &str, password: &str) {
@@ -92,7 +107,8 @@ impl SessionManager {
             return Err(SqlError::new(ER_SERVER_SHUTDOWN, "Server shutdown in progress"));
         }
         let (account_name, rules) = (account.name.clone(), account.policy.clone());
-        let mut session = self.create_session(connection_id, user, client_host, account)?;
+        let mut session =
+            self.create_session(SessionKind::Client, connection_id, user, client_host, account)?;
         self.instance.usage.open_connection(&account_name, &rules)?;
         session.limits = Some((account_name, rules));
         session.faults = SessionFaults::for_client(&self.instance);
@@ -135,10 +151,11 @@ impl SessionManager {
     }
     /// Opens an internal session with all privileges.
     pub fn open_internal(&self) -> SqlResult<Session> {
-        self.create_session(0, "", "localhost", Account::default())
+        self.create_session(SessionKind::Internal, 0, "", "localhost", Account::default())
     }
     pub(super) fn create_session(
         &self,
+        kind: SessionKind,
         connection_id: u64,
         user: &str,
         client_host: &str,
@@ -150,7 +167,7 @@ impl SessionManager {
             client_host: client_host.to_owned(),
             statement: StatementState { start_micros: now_micros(), ..StatementState::default() },
             kill: kill.clone(),
-            ..SessionState::new(connection_id, account, &self.instance)
+            ..SessionState::new(kind, connection_id, account, &self.instance)
         };
         let context =
             SessionContext { session: Arc::new(Mutex::new(state)), instance: self.instance.clone() };
@@ -159,10 +176,9 @@ impl SessionManager {
         let engine = QueryEngine::open(store.clone(), computed)?;
         let interrupt = Arc::new(SessionInterrupt { kill, sqlite: engine.interrupt_handle() });
         let performance = &self.instance.performance;
-        // Internal sessions are not instrumented.
-        let is_client = connection_id != 0 && performance.enabled;
+        let is_instrumented = kind.runs_user_statements() && performance.enabled;
         let thread =
-            is_client.then(|| performance.statements.register_thread(connection_id, user, client_host));
+            is_instrumented.then(|| performance.statements.register_thread(connection_id, user, client_host));
         Ok(Session {
             store: store.clone(),
             own_store: store,

@@ -24,7 +24,8 @@ use node_store_api::row_store::{LockWait, ReadMode, StoreTxn, TxnOptions};
 use node_tables::catalog_rows::deployment_key;
 use node_tables::format_versions::REPLICATION;
 
-use super::{ResultSink, Session};
+use super::{ResultSink, Session, SessionManager};
+use crate::binary_log::BinaryLogAgent;
 use crate::connection::BindValues;
 use crate::events::skip_runs_until;
 use crate::replication::deployment::{Deployment, now_ms};
@@ -275,6 +276,13 @@ impl LockedState<'_> {
     }
 }
 
+impl SessionManager {
+    /// Changes the stored source or deployment, in an internal session.
+    pub(crate) fn run_replication_command(&self, command: &ReplicationCommand) -> SqlResult<()> {
+        self.open_internal()?.run_replication_command(command)
+    }
+}
+
 impl Session {
     pub(super) fn execute_replication(
         &mut self,
@@ -325,7 +333,7 @@ impl Session {
         if self.explicit_locks.has_global_read_lock() {
             return Err(SqlError::conflicting_read_lock());
         }
-        self.session_manager().open_internal()?.run_replication_command(command)
+        self.session_manager().run_replication_command(command)
     }
 
     /// Executes `SET GLOBAL gtid_purged`.
@@ -353,7 +361,7 @@ impl Session {
 
     /// Waits until no write is running, and holds new ones back until the result is dropped.
     fn drain_writes(&self) -> SqlResult<MetadataLockSet> {
-        self.set_replication_variable("lock_wait_timeout", Value::Int(DRAIN_SECONDS))?;
+        self.set_own_variable("lock_wait_timeout", Value::Int(DRAIN_SECONDS))?;
         let lock = self
             .engine
             .acquire_explicit_locks(&[(MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)])?;
@@ -361,8 +369,7 @@ impl Session {
         Ok(lock)
     }
 
-    /// Call this on an internal session.
-    pub(super) fn run_replication_command(&mut self, command: &ReplicationCommand) -> SqlResult<()> {
+    fn run_replication_command(&mut self, command: &ReplicationCommand) -> SqlResult<()> {
         // A multi-master cluster can load a dump.
         if !(matches!(command, ReplicationCommand::SetPurgedGtids(_)) && self.store.is_writable()) {
             self.require_single_writer()?;
@@ -413,7 +420,7 @@ impl Session {
         })?;
         if matches!(command, ReplicationCommand::SetAppliedGtids(_)) {
             // The next commit must find the log open, if the command has ended its history.
-            self.session_manager().configure_binary_log(self.interrupt.kill.flag())?;
+            BinaryLogAgent::configure(&self.session_manager(), self.interrupt.kill.flag())?;
         }
         Ok(())
     }

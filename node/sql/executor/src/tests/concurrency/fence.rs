@@ -5,7 +5,7 @@ use node_api::replication::{ClusterObservation, ReplicationCommand};
 use node_sql_types::error::SqlResult;
 use node_tables::format_versions::REPLICATION;
 
-use crate::session::ReplicationAgent;
+use crate::ReplicationAgent;
 use crate::tests::{TestClient, TestServer};
 
 fn send(client: &mut TestClient, command: &ReplicationCommand) -> SqlResult<String> {

@@ -7,18 +7,33 @@ use std::thread;
 use std::time::Duration;
 
 use node_binlog_store::{BinaryLog, PurgeLimit};
+use node_locks::Mutex;
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::SqlResult;
 use node_tables::format_versions::BINARY_LOG;
 
-use super::SessionManager;
 use crate::schema::rds_configuration::RdsConfiguration;
+use crate::session::SessionManager;
 
 const INTERVAL: Duration = Duration::from_millis(200);
 const INTERVAL_WHILE_OFF: Duration = Duration::from_secs(1);
 /// An attempt to turn the log on can block a table's writers for a second, so failed ones are spaced out.
 const INTERVAL_AFTER_ERROR: Duration = Duration::from_secs(3);
 const FILE_SECONDS_MAX: u32 = 3600;
+
+/// What the agent shares with the sessions of its instance.
+#[derive(Default)]
+pub(crate) struct LogAgentState {
+    /// The writer term in which this instance has last turned the log on or off, and which.
+    applied_request: Mutex<Option<(u64, bool)>>,
+    is_stopping: AtomicBool,
+}
+
+impl LogAgentState {
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Relaxed)
+    }
+}
 
 /// Stops the thread and all dumps when it is dropped.
 pub struct BinaryLogAgent {
@@ -34,8 +49,8 @@ impl BinaryLogAgent {
         thread::Builder::new().name("binlog".to_owned()).spawn(move || {
             let (mut pause, mut revision) = (INTERVAL, 0);
             while !stop.wait(pause) {
-                pause = sessions.maintain_binary_log(&stop.flag(), &mut revision).unwrap_or_else(|error| {
-                    if sessions.instance.variables.requests_binary_log() {
+                pause = Self::maintain(&sessions, &stop.flag(), &mut revision).unwrap_or_else(|error| {
+                    if sessions.instance().variables.requests_binary_log() {
                         tracing::warn!(%error, "cannot update the binary log; retrying");
                     }
                     INTERVAL_AFTER_ERROR
@@ -44,25 +59,17 @@ impl BinaryLogAgent {
         })?;
         Ok(agent)
     }
-}
 
-impl Drop for BinaryLogAgent {
-    fn drop(&mut self) {
-        self.sessions.background.is_stopping.store(true, Relaxed);
-        self.stop.set();
-    }
-}
-
-impl SessionManager {
     /// On a writer, turns the log on or off as the cluster's parameters say. A writer does so once for each term and
     /// for each change, so that it does not keep undoing the work of one that has restarted with deferred parameters.
-    pub fn configure_binary_log(&self, killed: Arc<AtomicBool>) -> SqlResult<()> {
-        let (variables, host) = (&self.instance.variables, &self.instance.host);
-        let log = self.instance.binary_log(killed)?;
-        if self.writable()
+    pub fn configure(sessions: &SessionManager, killed: Arc<AtomicBool>) -> SqlResult<()> {
+        let instance = sessions.instance();
+        let (variables, host) = (&instance.variables, &instance.host);
+        let log = instance.binary_log(killed)?;
+        if sessions.writable()
             && let Some(is_on) = host.binary_log_request(variables)?
         {
-            let mut applied = self.background.applied_log_request.lock();
+            let mut applied = sessions.log_agent_state().applied_request.lock();
             let has_gtids = variables.requests_gtids();
             let request = Some((host.writer_term(), is_on));
             let is_new = *applied != request && (!is_on || host.all_instances_support_format(BINARY_LOG)?);
@@ -70,7 +77,7 @@ impl SessionManager {
                 // Turning the log off cannot be undone, and another writer may just have stored newer parameters.
                 log.catch_up()?;
                 if host.binary_log_request(variables)? != Some(is_on) {
-                    return self.instance.show_binary_log(&log).map(drop);
+                    return instance.show_binary_log(&log).map(drop);
                 }
                 log.switch(is_on, has_gtids)?;
             }
@@ -79,16 +86,21 @@ impl SessionManager {
                 *applied = request;
             }
         }
-        self.instance.show_binary_log(&log).map(drop)
+        instance.show_binary_log(&log).map(drop)
     }
 
     /// Returns how long to wait. `revision` is that of the head after the previous call.
-    fn maintain_binary_log(&self, killed: &Arc<AtomicBool>, revision: &mut u64) -> SqlResult<Duration> {
-        self.configure_binary_log(killed.clone())?;
-        let log = self.instance.binary_log(killed.clone())?;
+    fn maintain(
+        sessions: &SessionManager,
+        killed: &Arc<AtomicBool>,
+        revision: &mut u64,
+    ) -> SqlResult<Duration> {
+        Self::configure(sessions, killed.clone())?;
+        let instance = sessions.instance();
+        let log = instance.binary_log(killed.clone())?;
         let head = log.head()?;
-        self.instance.log_metrics.bytes.store(head.as_ref().map_or(0, |head| head.bytes()), Relaxed);
-        if !self.writable() {
+        instance.log_metrics.bytes.store(head.as_ref().map_or(0, |head| head.bytes()), Relaxed);
+        if !sessions.writable() {
             return Ok(INTERVAL_WHILE_OFF);
         }
         let mut is_done = true;
@@ -97,8 +109,8 @@ impl SessionManager {
             if head.revision == *revision {
                 is_done = log.sequence()?;
             }
-            if self.instance.host.binary_log_request(&self.instance.variables)?.is_some() {
-                self.apply_retention(&log)?;
+            if instance.host.binary_log_request(&instance.variables)?.is_some() {
+                Self::apply_retention(sessions, &log)?;
             }
         }
         is_done &= log.delete_purged_rows()?;
@@ -110,18 +122,25 @@ impl SessionManager {
         })
     }
 
-    fn apply_retention(&self, log: &BinaryLog) -> SqlResult<()> {
-        let (variables, now) = (&self.instance.variables, log.settings.now);
-        let hours =
-            RdsConfiguration::load(&self.schema.catalog_view_for_login(), variables)?.retention_hours();
+    fn apply_retention(sessions: &SessionManager, log: &BinaryLog) -> SqlResult<()> {
+        let (variables, now) = (&sessions.instance().variables, log.settings.now);
+        let hours = RdsConfiguration::load(&sessions.catalog(), variables)?.retention_hours();
         log.rotate_if(|file| file.transactions > 0 && now >= file.created + FILE_SECONDS_MAX, None)?;
         log.purge(PurgeLimit::ClosedBefore(i64::from(now) - i64::from(hours) * 3600))?;
         log.purge(PurgeLimit::Bytes(variables.binary_log_bytes_max()))
     }
 }
 
+impl Drop for BinaryLogAgent {
+    fn drop(&mut self) {
+        self.sessions.log_agent_state().is_stopping.store(true, Relaxed);
+        self.stop.set();
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use super::BinaryLogAgent;
     use crate::tests::TestServer;
 
     #[test]
@@ -129,11 +148,11 @@ mod tests {
         let server = TestServer::new()
             .with_parameters(&[("binlog_format", "ROW"), ("borealis_binlog_retention_hours", "5")]);
         let (sessions, mut client) = (server.sessions(), server.client());
-        sessions.configure_binary_log(Default::default()).unwrap();
+        BinaryLogAgent::configure(sessions, Default::default()).unwrap();
         let files_after = |hours: u32| {
-            let mut log = sessions.instance.binary_log(Default::default()).unwrap();
+            let mut log = sessions.instance().binary_log(Default::default()).unwrap();
             log.settings.now += hours * 3600;
-            sessions.apply_retention(&log).unwrap();
+            BinaryLogAgent::apply_retention(sessions, &log).unwrap();
             log.files().unwrap().len()
         };
         client.run("FLUSH BINARY LOGS");

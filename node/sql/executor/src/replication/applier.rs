@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use mysql_common::binlog::consts::{EventFlags, RowsEventFlags};
+use mysql_common::binlog::consts::EventFlags;
 use mysql_common::binlog::events::{Event, EventData, GtidEvent, QueryEvent, RowsEventData, TableMapEvent};
 use node_api::replication::{ApplierTask, LogCoordinates};
 use node_binlog::{Change, Gtid, GtidSet, Origin, ReplicatedTransaction, SourceIdentity, SourceStatement};
-use node_binlog_store::{Progress, TransactionFingerprint, add_unlogged_gtids, is_logging};
+use node_binlog_store::{LogSettings, Progress, TransactionFingerprint, add_unlogged_gtids, is_logging};
 use node_error_codes::{ER_SLAVE_INCIDENT, ER_SLAVE_RELAY_LOG_READ_FAILURE};
 use node_locks::memory_budget;
 use node_sql_catalog::catalog::Catalog;
@@ -21,17 +21,14 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
 use node_tables::format_versions::SOURCE_IDENTITY;
 
-use super::Session;
-use super::replicated_statements::is_ignored_table;
-use crate::binary_log::SourceDdlLogging;
-use crate::connection::BindValues;
-use crate::dml::DmlExecutor;
-use crate::replication::insert_order::InsertOrder;
-use crate::replication::source::{
+use super::insert_order::InsertOrder;
+use super::is_ignored_table;
+use super::source::{
     Failure, SourceMessage, SourceStream, damaged_event, decoding, gtid_of, unsupported_event,
 };
-use crate::replication::source_table::SourceTable;
-use crate::rows::with_txn;
+use super::source_table::SourceTable;
+use crate::binary_log::SourceDdlLogging;
+use crate::session::ApplierSession;
 
 /// A commit follows the first transaction that reaches one of these limits.
 const BATCH_BYTES: usize = 128 << 10;
@@ -72,7 +69,7 @@ struct MappedTable {
 }
 
 pub(super) struct Applier<'a> {
-    session: &'a mut Session,
+    session: &'a mut ApplierSession,
     stream: &'a SourceStream,
     /// The server ID in this cluster's log when the applier started.
     log_server_id: u32,
@@ -117,13 +114,13 @@ fn first_words(text: &[u8]) -> String {
 
 impl<'a> Applier<'a> {
     pub(super) fn new(
-        session: &'a mut Session,
+        session: &'a mut ApplierSession,
         stream: &'a SourceStream,
         progress: Progress,
         unbatched: usize,
     ) -> Self {
         Self {
-            log_server_id: session.context.instance.variables.log_settings(0).server_id,
+            log_server_id: session.instance().variables.log_settings(0).server_id,
             session,
             stream,
             keeps_identity: false,
@@ -150,11 +147,11 @@ impl<'a> Applier<'a> {
     /// Applies events until something fails.
     pub(super) fn run(&mut self) -> Result<std::convert::Infallible, Failure> {
         let stream = self.stream;
-        self.session.reset_replication_settings()?;
+        self.session.reset_settings()?;
         self.adopt_server_id()?;
         self.progress.source_uuid.clone_from(&stream.uuid);
         loop {
-            self.session.interrupt.kill.check()?;
+            self.session.kill().check()?;
             let mut message = stream.messages.try_recv().map_err(|_| RecvTimeoutError::Timeout);
             let is_full = self.unbatched > 0
                 || self.batch_bytes >= BATCH_BYTES
@@ -184,7 +181,7 @@ impl<'a> Applier<'a> {
 
     /// Starts a new file if the log still has another server ID, by which its events could not be recognized.
     fn adopt_server_id(&self) -> SqlResult<()> {
-        let (instance, kill) = (&self.session.context.instance, &self.session.interrupt.kill);
+        let (instance, kill) = (self.session.instance(), self.session.kill());
         loop {
             let log = instance.binary_log(kill.flag())?;
             if log.rotate_if(|file| file.server_id != log.settings.server_id, None)? {
@@ -196,11 +193,11 @@ impl<'a> Applier<'a> {
     }
 
     fn publish_lag(&self, lag: Duration) {
-        self.session.context.instance.applier.lock().lag = Some((lag, Instant::now()));
+        self.session.instance().applier.lock().lag = Some((lag, Instant::now()));
     }
 
     fn publish_task(&self, task: Option<Arc<ApplierTask>>) {
-        self.session.context.instance.applier.lock().task = task;
+        self.session.instance().applier.lock().task = task;
     }
 
     fn locate(&self, mut error: SqlError, end: u64) -> SqlError {
@@ -210,7 +207,6 @@ impl<'a> Applier<'a> {
 
     fn open_transaction(&mut self) -> SqlResult<()> {
         if !self.session.in_transaction() {
-            self.session.start_transaction(Some(false));
             self.batch_start = Instant::now();
         }
         self.session.begin_statement()
@@ -219,11 +215,10 @@ impl<'a> Applier<'a> {
     fn commit(&mut self) -> SqlResult<()> {
         if !self.is_progress_stored {
             self.open_transaction()?;
-            let wait = self.session.lock_wait();
-            with_txn(&self.session.slot, |txn| Ok(self.progress.write(txn, wait)))??;
+            self.session.with_txn(|txn, wait| self.progress.write(txn, wait))?;
             let (unlogged, applied) = (std::mem::take(&mut self.unlogged), &self.progress.gtids);
             if !unlogged.is_empty() {
-                with_txn(&self.session.slot, |txn| Ok(add_unlogged_gtids(txn, wait, &unlogged, applied)))??;
+                self.session.with_txn(|txn, wait| add_unlogged_gtids(txn, wait, &unlogged, applied))?;
             }
             self.session.commit()?;
             self.progress.revision += 1;
@@ -237,8 +232,7 @@ impl<'a> Applier<'a> {
     fn apply(&mut self, event: &Event, end: u64) -> SqlResult<()> {
         let header = event.header();
         self.batch_bytes += event.data().len();
-        self.session.context.session.lock().statement.start_micros =
-            i64::from(header.timestamp()) * 1_000_000;
+        self.session.set_time(header.timestamp());
         let is_skipped = self.transaction.as_ref().is_some_and(|it| it.skip_reason.is_some());
         match decoding(|| event.read_data().map_err(damaged_event))? {
             Some(EventData::GtidEvent(gtid)) => self.start_source_transaction(event, &gtid, gtid_of(&gtid)),
@@ -301,9 +295,8 @@ impl<'a> Applier<'a> {
     }
 
     /// Returns whether a transaction was made by this cluster.
-    fn is_own(&self, SourceIdentity { server_id, gtid }: SourceIdentity) -> bool {
-        let variables = &self.session.context.instance.variables;
-        let own = variables.log_settings(0);
+    fn is_own(&self, SourceIdentity { server_id, gtid }: SourceIdentity, own: &LogSettings) -> bool {
+        let variables = &self.session.instance().variables;
         match gtid {
             Some((source, _)) if source == own.source => true,
             Some(_) if variables.requests_gtids() => false,
@@ -337,15 +330,15 @@ impl<'a> Applier<'a> {
             self.publish_lag(self.stream.age(micros));
         }
         self.keeps_identity = self.keeps_identity
-            || self.session.context.instance.host.all_instances_support_format(SOURCE_IDENTITY)?;
+            || self.session.instance().host.all_instances_support_format(SOURCE_IDENTITY)?;
         let identity = SourceIdentity { server_id: event.header().server_id(), gtid };
-        let is_own = self.is_own(identity);
+        let own = self.session.instance().variables.log_settings(0);
+        let is_own = self.is_own(identity, &own);
         let is_known =
             is_own || gtid.is_some_and(|(source, number)| self.progress.gtids.contains(source, number));
-        let own_source = self.session.context.instance.variables.log_settings(0).source;
         self.transaction = Some(SourceTransaction {
             // The progress has only the GTIDs of other servers.
-            identity: SourceIdentity { gtid: gtid.filter(|(source, _)| *source != own_source), ..identity },
+            identity: SourceIdentity { gtid: gtid.filter(|(source, _)| *source != own.source), ..identity },
             fingerprint: TransactionFingerprint { micros, connection: 0, size: start.tx_length() },
             skip_reason: if is_known {
                 Some(SkipReason::Known)
@@ -383,17 +376,17 @@ impl<'a> Applier<'a> {
             _ if !self.keeps_identity => {}
             _ => {
                 self.open_transaction()?;
-                let (variables, slot) = (&self.session.context.instance.variables, &self.session.slot);
+                let variables = &self.session.instance().variables;
                 let is_logged_if_empty =
                     identity.gtid.is_some() && variables.requests_gtids() && variables.is_binary_log_open();
                 let (origin, statement) = match transaction.definition.take() {
-                    Some((origin, statement)) if with_txn(slot, |txn| Ok(is_logging(txn)))?? => {
+                    Some((origin, statement)) if self.session.with_txn(|txn, _| is_logging(txn))? => {
                         (origin, Some(statement))
                     }
                     _ => (Origin { micros: transaction.fingerprint.micros, connection: 0 }, None),
                 };
                 let logged = ReplicatedTransaction { identity, statement, is_logged_if_empty };
-                with_txn(slot, |txn| txn.log(origin, &Change::Replicated(&logged)))?;
+                self.session.with_txn(|txn, _| Ok(txn.log(origin, &Change::Replicated(&logged))?))?;
             }
         }
         Ok(())
@@ -445,7 +438,7 @@ impl<'a> Applier<'a> {
             _ if !has_begun => self.apply_statement(event, query, text, Some(end)),
             _ if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") => {
                 self.open_transaction()?;
-                self.session.run_replicated_savepoint(&query.query())
+                self.session.run_savepoint(&query.query())
             }
             _ => match definition {
                 Some(_) if self.progress.has_created_table => Ok(()),
@@ -483,15 +476,15 @@ impl<'a> Applier<'a> {
             Self::finish_progress(&mut after, self.current()?, applied);
         }
         let seconds = event.header().timestamp();
-        self.session
-            .run_replicated_statement(query, text, seconds, &after, logging, &self.insert_order)
-            .map_err(|mut error| {
+        self.session.run_statement(query, text, seconds, &after, logging, &self.insert_order).map_err(
+            |mut error| {
                 error.message =
                     format!("Error '{}' on query. Default database: '{}'", error.message, query.schema());
                 error
-            })?;
+            },
+        )?;
         // A statement that changes nothing, such as FLUSH PRIVILEGES, has not stored the progress.
-        let stored = Progress::read(&mut *self.session.store.begin(Default::default()))?;
+        let stored = Progress::read(&mut *self.session.store().begin(Default::default()))?;
         self.is_progress_stored = stored.revision == after.revision + 1
             && (&stored.applied, stored.has_created_table) == (&after.applied, after.has_created_table);
         after.revision += u64::from(self.is_progress_stored);
@@ -506,7 +499,7 @@ impl<'a> Applier<'a> {
     }
 
     fn map_table(&mut self, map: &TableMapEvent<'_>, event: &[u8]) -> SqlResult<()> {
-        let catalog_version = self.session.store.catalog_version();
+        let catalog_version = self.session.store().catalog_version();
         let known = self.tables.get(&map.table_id());
         if known.is_some_and(|known| known.catalog_version == catalog_version && known.event == event) {
             return Ok(());
@@ -519,11 +512,11 @@ impl<'a> Applier<'a> {
         let table = if is_ignored_table(&database, &name) {
             None
         } else {
-            let table = self.session.schema_view().permanent_table(&database, &name)?;
+            let table = self.session.catalog().permanent_table(&database, &name)?;
             let table = table
                 .filter(|it| it.view.is_none())
                 .ok_or_else(|| SqlError::no_such_table(&database, &name))?;
-            let conversions = self.session.context.instance.variables.get("replica_type_conversions")?;
+            let conversions = self.session.instance().variables.get("replica_type_conversions")?;
             Some(decoding(|| SourceTable::new(map, table, &conversions.text()))?)
         };
         let task = Arc::new(ApplierTask::Rows(format!("{database}.{name}")));
@@ -545,17 +538,8 @@ impl<'a> Applier<'a> {
             self.tables.get(&rows.table_id()).ok_or_else(|| damaged_event("rows have no table map"))?;
         let Some(source) = &mapped.table else { return Ok(()) };
         self.publish_task(Some(mapped.task.clone()));
-        let checks_keys = !rows.flags().contains(RowsEventFlags::NO_FOREIGN_KEY_CHECKS);
-        self.session.set_replication_variable("foreign_key_checks", checks_keys.into())?;
-        let view = self.session.schema_view();
-        let executor = DmlExecutor::new(&self.session.engine, &view, BindValues::default());
-        executor.lock_table_definition(&source.table)?;
         let inserted_by = rows.columns_before_image().is_none().then_some(connection);
-        self.insert_order.record_change(&self.session.slot, &source.table, inserted_by)?;
-        let mut last_found = None;
-        let applied = source.for_each_row(rows, |before, after| {
-            executor.apply_replicated_row(source, (before, after), &mut last_found)
-        });
+        let applied = self.session.apply_rows(source, rows, &mut self.insert_order, inserted_by);
         applied.map_err(|mut error| {
             let kind = match (rows.columns_before_image(), rows.columns_after_image()) {
                 (None, _) => "Write",
