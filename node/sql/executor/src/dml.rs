@@ -167,7 +167,7 @@ impl<'a> DmlExecutor<'a> {
             let Some(rules) = rules else { return Ok(()) };
             let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
             let mut fit = |value, column: &ColumnDef| convert_silently(value, column, self.zone);
-            rules.compute_generated_columns(self.engine, table, row, &shown, &mut fit)
+            rules.compute_generated_columns(self.engine, table, row, &shown, &mut fit, |_| true)
         })
     }
 

@@ -92,7 +92,7 @@ impl RowExpressions {
         evaluate_on_row(engine, query, row)
     }
 
-    /// Computes the generated columns.
+    /// Computes the generated columns whose positions `is_needed` accepts.
     pub(crate) fn compute_generated_columns(
         &self,
         engine: &QueryEngine,
@@ -100,8 +100,9 @@ impl RowExpressions {
         row: &mut [Value],
         to_session_row: &dyn Fn(&[Value]) -> Vec<Value>,
         convert: &mut dyn FnMut(Value, &ColumnDef) -> SqlResult<Value>,
+        is_needed: impl Fn(usize) -> bool,
     ) -> SqlResult<()> {
-        for (position, query) in &self.generated {
+        for (position, query) in self.generated.iter().filter(|(position, _)| is_needed(*position)) {
             row[*position] =
                 convert(evaluate_on_row(engine, query, &to_session_row(row))?, &table.columns[*position])?;
         }
@@ -119,7 +120,17 @@ impl RowExpressions {
         to_session_row: &dyn Fn(&[Value]) -> Vec<Value>,
         convert: &mut dyn FnMut(Value, &ColumnDef) -> SqlResult<Value>,
     ) -> SqlResult<()> {
-        self.compute_generated_columns(engine, table, row, to_session_row, convert)?;
+        self.compute_generated_columns(engine, table, row, to_session_row, convert, |_| true)?;
+        self.check_row(engine, row, to_session_row)
+    }
+
+    /// Evaluates the CHECK constraints and the partition condition.
+    pub(crate) fn check_row(
+        &self,
+        engine: &QueryEngine,
+        row: &[Value],
+        to_session_row: &dyn Fn(&[Value]) -> Vec<Value>,
+    ) -> SqlResult<()> {
         let evaluate = |query: &Query, row: &[Value]| evaluate_on_row(engine, query, &to_session_row(row));
         for (name, query) in &self.checks {
             // A NULL result does not violate a CHECK constraint.

@@ -98,24 +98,30 @@ impl DmlExecutor<'_> {
         row: &mut [Value],
         is_from_source: impl Fn(usize) -> bool,
     ) -> SqlResult<()> {
-        let mut kept = Vec::new();
+        let is_computed = |position: usize| {
+            table.columns[position]
+                .generated
+                .as_ref()
+                .is_some_and(|by| !by.stored || !is_from_source(position))
+        };
         for (position, (column, value)) in table.columns.iter().zip(&*row).enumerate() {
-            match &column.generated {
-                Some(by) if !by.stored || !is_from_source(position) => {}
-                _ if value.is_null() && !column.nullable => return Err(SqlError::not_null(&column.name)),
-                Some(_) => kept.push((column.id, value.clone())),
-                None => {}
+            if value.is_null() && !column.nullable && !is_computed(position) {
+                return Err(SqlError::not_null(&column.name));
             }
         }
-        let mut convert = |value, column: &ColumnDef| match kept.iter().find(|(id, _)| *id == column.id) {
-            Some((_, value)) => Ok(value.clone()),
-            // The source may have written the row outside strict mode.
-            None => self.convert_value(value, column, 1, false),
-        };
         self.with_row_expressions(table, |rules| {
-            rules.map_or(Ok(()), |rules| {
-                rules.apply(self.engine, table, row, &<[Value]>::to_vec, &mut convert)
-            })
+            let Some(rules) = rules else { return Ok(()) };
+            // The source may have written the row outside strict mode.
+            let mut convert = |value, column: &ColumnDef| self.convert_value(value, column, 1, false);
+            rules.compute_generated_columns(
+                self.engine,
+                table,
+                row,
+                &<[Value]>::to_vec,
+                &mut convert,
+                is_computed,
+            )?;
+            rules.check_row(self.engine, row, &<[Value]>::to_vec)
         })
     }
 
