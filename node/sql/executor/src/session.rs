@@ -634,8 +634,8 @@ impl Session {
             let _ = self.end_forwarded_transaction("ROLLBACK");
         }
         let txn = self.slot.lock().txn.take();
-        if self.faults.has_traced_transaction && txn.is_some() && !self.faults.writes.is_empty() {
-            self.trace(TraceEvent::RolledBack);
+        if txn.is_some() {
+            self.trace_rollback();
         }
         drop(txn);
         self.engine.release_metadata_locks();

@@ -60,6 +60,13 @@ impl Session {
         }
     }
 
+    /// Reports that the open transaction is being rolled back, if the test has seen one of its writes.
+    pub(super) fn trace_rollback(&self) {
+        if self.faults.has_traced_transaction && !self.faults.writes.is_empty() {
+            self.trace(TraceEvent::RolledBack);
+        }
+    }
+
     /// Reports the end of a request, unless the test has seen nothing of its transaction.
     pub(super) fn trace_request_end(&mut self, error: Option<&SqlError>) {
         if self.faults.has_traced_transaction || error.is_some() {

@@ -139,6 +139,10 @@ impl Session {
         if let Some(branch) = &self.transaction.branch {
             return Err(branch.state_error());
         }
+        // ROLLBACK TO may already have ended the row store's transaction, which otherwise reports this.
+        if self.slot.lock().txn.is_none() {
+            self.trace_rollback();
+        }
         self.reset_transaction();
         Ok(())
     }

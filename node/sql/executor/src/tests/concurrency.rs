@@ -7,5 +7,6 @@ mod locking_reads;
 mod locks;
 mod metadata_lock_listing;
 mod retries;
+mod trace;
 mod transactions;
 mod xa;
