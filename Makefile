@@ -18,6 +18,7 @@ SKIP ?=
 PARTS ?=
 COUNT ?=
 MINUTES ?=
+SINCE ?=
 PROFILE ?=
 PAGE ?=
 $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
@@ -136,7 +137,7 @@ lint-rust: ## The part of lint that runs rustfmt and Clippy
 # `cargo install` builds this package alone, without the features that other packages enable.
 	cargo check --quiet -p node --bins
 
-check: lint ## Run lint and the unit and simulation tests; use it before each commit
+check: record-parts lint ## Run lint and the unit and simulation tests, and record the results of long checks; use it before each commit
 	$(unit_tests)
 	$(simulation_tests)
 	@! command -v cargo-deny >/dev/null || $(MAKE) deny ADVISORIES=1
@@ -169,8 +170,14 @@ check-gen: workspace ## Fail if a generated file is out of date
 check-interfaces: workspace ## Fail if a released flag, CRD field, metric or JSON key is gone
 	@python3 e2e/interfaces/released.py
 
-release-check: workspace ## Run the long checks that are due, and record the results; PARTS=names selects some, and MINUTES=N limits the time
-	@.ci/parts.py release --parts "$(PARTS)" $(if $(MINUTES),--seconds $$((60 * $(MINUTES))))
+parts: ## Print each long check's last result, its age and duration, and whether it is due; SINCE as for release-check
+	@.ci/parts.py status --parts "$(PARTS)" --since "$(SINCE)"
+
+record-parts: ## Copy the results of the long checks that ran on this host to .ci/results.txt
+	@.ci/parts.py record
+
+release-check: workspace ## Run the long checks that are due, oldest first; SINCE=commit repeats earlier passes, PARTS=names selects some, and MINUTES=N limits the time
+	@.ci/parts.py release --parts "$(PARTS)" --since "$(SINCE)" $(if $(MINUTES),--seconds $$((60 * $(MINUTES))))
 
 explore: workspace ## Run the simulation, the fuzzers and the generators on fresh seeds for MINUTES=10; ONLY=names selects some
 	@.ci/seeds.py explore --only "$(ONLY)" --seconds $$((60 * $(or $(MINUTES),10)))

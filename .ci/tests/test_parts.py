@@ -1,6 +1,5 @@
 """Tests of parts.py and seeds.py, in a small repository whose checks are make targets."""
 
-import datetime as dt
 import os
 import signal
 import subprocess
@@ -10,30 +9,30 @@ from pathlib import Path
 
 TOOLS = Path(__file__).resolve().parents[1]
 DEFINITIONS = """
-ci_minutes = 2
-ci_longest_minutes = 3
-shared_paths = ["Cargo.lock"]
-required_paths = ["src", "!@tests"]
-[groups]
-tests = ["src/*_tests"]
+ci_minutes = 25
+overdue_commits = 100
+required_paths = ["src"]
+unit_tests = ["src/*_tests"]
+covered_kubernetes_sets = []
 [parts.sql]
 make = "sql"
-minutes = 1
-paths = ["src/sql*", "!@tests"]
+minutes = 10
+owns = ["src/s*"]
 [parts.storage]
 make = "storage"
-minutes = 1
-paths = ["src/storage"]
+minutes = 10
+owns = ["src/storage"]
 [parts.chart]
 make = "chart"
-minutes = 1
-paths = ["chart"]
+minutes = 10
+owns = ["chart"]
 [parts.long]
 make = "long"
-minutes = 3
-paths = ["src/s*", "!@tests"]
+minutes = 30
+owns = []
 """
-# A check runs the file that it covers.
+PARTS = ["sql", "storage", "chart", "long"]
+# A check runs the file that it owns.
 MAKEFILE = """
 ONLY ?=
 .PHONY: chart
@@ -53,6 +52,8 @@ class RepositoryTest(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.environment = {name: value for name, value in os.environ.items() if name != "CARGO_TARGET_DIR"}
+        self.environment["XDG_STATE_HOME"] = str(self.root / "target/state")
+        self.state = self.root / "target/state/borealis/parts"
         self.git("init")
         (self.root / "target").mkdir()
         sources = dict.fromkeys(["src/sql", "src/sql_tests", "src/storage", "chart", "Cargo.lock"], "true")
@@ -64,7 +65,8 @@ class RepositoryTest(unittest.TestCase):
 
     def git(self, *arguments):
         settings = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"]
-        subprocess.run(["git", *settings, *arguments], cwd=self.root, check=True, capture_output=True)
+        command = ["git", *settings, *arguments]
+        return subprocess.run(command, cwd=self.root, check=True, capture_output=True, text=True).stdout.strip()
 
     def write(self, files):
         for name, text in files.items():
@@ -91,77 +93,98 @@ class RepositoryTest(unittest.TestCase):
     def record(self):
         return (self.root / ".ci/results.txt").read_text()
 
-    def pass_all(self, *, minutes=1):
-        """Records a pass of each part that took the given time."""
-        assert self.parts("release")[0] == 0
-        rows = [line.split() for line in self.record().splitlines() if not line.startswith("#")]
-        self.commit({".ci/results.txt": "".join(f"{' '.join(row[:4])} {60 * minutes} {row[5]}\n" for row in rows)})
+    def saved(self, part):
+        return (self.state / f"{part}.txt").read_text().split()
 
-    def set_date(self, part, date):
-        rows = [line.split() for line in self.record().splitlines()]
-        rows = [[*row[:3], str(date), *row[4:]] if row[0] == part else row for row in rows]
-        self.commit({".ci/results.txt": "".join(" ".join(row) + "\n" for row in rows)})
-
-    def test_newest_change_comes_first_and_fails_ci(self):
-        self.pass_all(minutes=2)
-        self.commit({"chart": "true # changed"})
+    def test_ci_saves_results_outside_the_checkout(self):
         self.commit({"src/storage": "false"})
-        before = self.record()
-        code, ran, output = self.parts("ci")
-        assert (code, ran) == (1, ["storage"])
-        assert "\nchart " in output.partition("still due")[2]
-        assert self.record() == before
+        assert self.parts("ci")[:2] == (1, ["storage", "sql", "chart"])
+        assert self.git("status", "--porcelain") == ""
+        assert self.saved("storage")[:2] == ["failed", self.git("rev-parse", "HEAD")[:8]]
+        assert self.parts("record")[0] == 0
+        rows = [line.split()[:2] for line in self.record().splitlines() if line[0] != "#"]
+        assert rows == [["sql", "passed"], ["storage", "failed"], ["chart", "passed"]]
 
-    def test_uncommitted_change_is_the_newest(self):
-        self.pass_all(minutes=2)
-        self.commit({"src/storage": "true # changed"})
+    def test_only_the_command_and_the_owned_files_make_a_part_due(self):
+        assert self.parts("release")[:2] == (0, PARTS)
+        self.commit({"src/sql_tests": "changed", "Cargo.lock": "changed", "Makefile": "\nSEED ?=" + MAKEFILE})
+        assert self.parts("release")[:2] == (0, [])
+        self.commit({"src/storage": "true # changed", "Makefile": MAKEFILE.replace("sh chart", "sh -e chart")})
+        self.commit({".ci/parts.toml": DEFINITIONS.replace('make = "long"', 'make = "long N=2"')})
+        code, ran, _ = self.parts("release")
+        assert (code, sorted(ran)) == (0, ["chart", "long", "storage"])
+
+    def test_failure_on_other_code_stays_until_the_part_runs_again(self):
         self.write({"chart": "false"})
-        assert self.parts("ci")[:2] == (1, ["chart"])
-
-    def test_remaining_time_goes_to_the_oldest_pass(self):
-        self.pass_all()
-        self.set_date("long", dt.date(2020, 1, 1))
-        self.commit({"chart": "true # changed"})
-        assert self.parts("ci")[:2] == (0, ["chart", "long"])
-
-    def test_part_over_the_budget_runs_alone_if_it_is_first(self):
-        self.pass_all(minutes=3)
-        assert self.parts("ci")[:2] == (0, [])
-        self.commit({"src/sql": "true # changed"})
-        assert self.parts("ci")[:2] == (0, ["sql"])
-        self.pass_all(minutes=4)
-        self.commit({"src/sql": "true # changed again"})
-        assert self.parts("ci")[:2] == (0, [])
-
-    def test_failure_stays_until_it_is_fixed(self):
-        self.pass_all(minutes=2)
-        self.commit({"src/sql": "false"})
-        assert self.parts("release")[:2] == (1, ["sql", "long"])
-        self.commit({"chart": "true # changed"})
-        assert "FAILED" in self.parts("plan")[2]
-        code, ran, _ = self.parts("ci")
-        assert (code, ran[0]) == (1, "sql")
-        assert self.parts("release")[:2] == (1, ["chart", "sql"])
-        self.commit({"src/sql": "true"})
-        assert self.parts("release")[0] == 0
+        assert self.parts("ci", "--parts", "chart")[0] == 1
+        self.commit({"chart": "true", "src/sql": "true # changed"})
+        lines = self.parts("plan")[2].splitlines()
+        assert lines[1].split()[:4] == ["chart", "10.0", "min", "FAILED"]
+        assert self.parts("release")[:2] == (0, ["sql", "storage", "long", "chart"])
         assert "failed" not in self.record()
 
-    def test_release_check_repeats_only_what_is_due(self):
-        assert self.parts("release", "--parts", "sql,chart")[:2] == (1, ["sql", "chart"])
-        assert self.parts("release")[:2] == (0, ["storage", "long"])
-        self.commit({"src/sql_tests": "changed", "README.md": "new"})
-        assert self.parts("release")[:2] == (0, [])
-        self.commit({".ci/parts.toml": DEFINITIONS.replace('make = "chart"', 'make = "chart N=2"')})
-        assert self.parts("release")[:2] == (0, ["chart"])
-        self.commit({"Makefile": MAKEFILE.replace("sh chart", "sh -e chart")})
-        assert self.parts("release")[:2] == (0, ["chart"])
-        self.commit({"Cargo.lock": "changed"})
-        assert len(self.parts("release")[1]) == 4
+    def test_new_result_replaces_one_from_a_clock_that_was_ahead(self):
+        self.commit({".ci/results.txt": "sql failed 12345678 2999-01-01T00:00:00Z 1 0\n"})
+        assert self.parts("ci", "--parts", "sql")[0] == 0
+        assert "passed at" in self.parts("status", "--parts", "sql")[2]
 
-    def test_old_pass_does_not_count_for_a_release(self):
-        self.pass_all()
-        self.set_date("storage", dt.datetime.now(dt.UTC).date() - dt.timedelta(days=31))
-        assert self.parts("release")[:2] == (0, ["storage"])
+    def test_later_result_wins(self):
+        self.state.mkdir(parents=True)
+        for part in ("sql", "chart"):
+            (self.state / f"{part}.txt").write_text("failed 22222222+ 2020-01-02T08:00:00Z 5 0\n")
+        self.commit({".ci/results.txt": "sql passed 11111111 2020-01-02 60 0\nchart passed 33333333 2020-01-03 90 0\n"})
+        assert self.parts("record")[0] == 0
+        assert [line.split()[:5] for line in self.record().splitlines() if line[0] != "#"] == [
+            ["sql", "failed", "22222222+", "2020-01-02T08:00:00Z", "5"],
+            ["chart", "passed", "33333333", "2020-01-03T00:00:00Z", "90"],
+        ]
+
+    def test_damaged_and_unknown_results_are_ignored(self):
+        self.state.mkdir(parents=True)
+        (self.state / "sql.txt").write_bytes(b"passed \xff")
+        (self.state / "gone.txt").write_text("failed 22222222 2020-01-02T08:00:00Z 5 0\n")
+        code, _, output = self.parts("ci", "--parts", "sql")
+        assert code == 0
+        assert "sql.txt is ignored" in output
+        assert "gone.txt is ignored" in output
+        assert self.saved("sql")[0] == "passed"
+
+    def test_unwritable_state_directory_fails_no_run(self):
+        self.write({"target/state": "a file"})
+        code, _, output = self.parts("release")
+        assert code == 0
+        assert "is not saved" in output
+        assert self.record().count("passed") == len(PARTS)
+
+    def test_concurrent_runs_keep_each_others_results(self):
+        self.commit({"chart": f"{TOOLS / 'parts.py'} ci --parts sql"})
+        self.parts("release", "--parts", "chart")
+        assert self.record().count("passed") == 2
+
+    def test_pass_on_uncommitted_files_counts_once_they_are_committed(self):
+        self.write({"src/sql": "true # changed"})
+        code, ran, output = self.parts("release")
+        assert (code, ran) == (1, PARTS)
+        assert "A release needs a commit" in output
+        assert self.saved("sql")[1] == self.git("rev-parse", "HEAD")[:8] + "+"
+        self.commit({})
+        assert self.parts("release")[:2] == (0, [])
+
+    def test_no_result_is_saved_if_the_files_change_during_the_run(self):
+        self.commit({"src/sql": "echo true >src/sql_new; echo : >chart"})
+        assert self.parts("ci", "--parts", "sql,chart")[:2] == (0, ["sql", "chart"])
+        assert [path.name for path in self.state.iterdir()] == ["chart.txt"]
+        assert "due" not in self.parts("status", "--parts", "chart")[2]
+
+    def test_release_check_can_demand_passes_after_a_commit(self):
+        assert self.parts("release")[0] == 0
+        self.commit({"README.md": "a feature"})
+        feature = self.git("rev-parse", "HEAD")
+        assert self.parts("release", "--since", feature, "--parts", "sql")[:2] == (1, ["sql"])
+        self.commit({"README.md": "a fix"})
+        code, ran, _ = self.parts("release", "--since", feature)
+        assert (code, sorted(ran)) == (0, ["chart", "long", "storage"])
+        assert self.parts("release", "--since", "nowhere")[:2] == (2, [])
 
     def test_interrupted_release_check_keeps_finished_parts(self):
         self.commit({"src/storage": "echo started >target/pipe; sleep 600"})
@@ -179,8 +202,7 @@ class RepositoryTest(unittest.TestCase):
         assert [line.split()[:2] for line in self.record().splitlines() if line[0] != "#"] == [["sql", "passed"]]
 
     def test_part_that_reaches_the_time_limit_stays_due(self):
-        self.pass_all(minutes=0)
-        self.commit({"chart": "sleep 600"})
+        self.commit({"chart": "sleep 600", ".ci/results.txt": "chart passed 12345678 2020-01-01 0 0\n"})
         code, ran, output = self.parts("ci", "--seconds", "33")
         assert (code, ran) == (0, ["chart"])
         assert "\nchart " in output.partition("still due")[2].partition("not finished")[0]
@@ -188,12 +210,10 @@ class RepositoryTest(unittest.TestCase):
         assert self.parts("ci", "--parts", "sql", "--seconds", "1")[:2] == (1, [])
         assert self.parts("release", "--seconds", "1")[:2] == (1, [])
 
-    def test_no_result_is_recorded_for_other_code_than_the_commit(self):
-        self.write({"src/sql": "true # changed"})
-        assert self.parts("release")[:2] == (2, [])
-        self.commit({"src/sql": "echo changed >chart"})
-        assert self.parts("release")[:2] == (2, ["sql"])
-        assert self.record() == ""
+    def test_most_specific_pattern_owns_a_file(self):
+        assert self.parts("owners")[2].splitlines() == ["chart chart", "src/sql sql", "src/storage storage"]
+        self.write({".ci/parts.toml": DEFINITIONS.replace("owns = []", 'owns = ["src/sql_tests"]')})
+        assert self.parts("owners", "--parts", "long")[2] == "src/sql_tests long\n"
 
     def test_inherited_filter_does_not_reach_a_part(self):
         self.environment |= {"ONLY": "-filtered", "MAKEFLAGS": "-- ONLY=-filtered"}
@@ -201,7 +221,8 @@ class RepositoryTest(unittest.TestCase):
 
     def test_mistakes_in_the_definitions_are_refused(self):
         for files, message in [
-            ({"src/new": ""}, "no part covers src/new"),
+            ({"src/new": ""}, "no part owns src/new"),
+            ({".ci/parts.toml": DEFINITIONS.replace("owns = []", 'owns = ["chart"]')}, "both chart and long own chart"),
             ({".ci/parts.toml": DEFINITIONS.replace('["chart"]', '["chrat"]')}, '"chrat" matches no file'),
             ({".ci/parts.toml": DEFINITIONS + "path = []"}, "needs exactly the keys"),
             ({"e2e/groups.txt": "pause serverless Auto-pause\n"}, "no part runs these sets"),

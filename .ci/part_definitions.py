@@ -1,0 +1,112 @@
+"""Reads parts.toml: the command of each part, the files that it owns, and a digest of both."""
+
+import dataclasses
+import fnmatch
+import hashlib
+import re
+import shlex
+import subprocess
+import tomllib
+from pathlib import Path
+from typing import Self
+
+DEFINITIONS = ".ci/parts.toml"
+KUBERNETES_GROUPS = "e2e/groups.txt"
+
+
+class PartsError(Exception):
+    """A problem that the user can correct."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Part:
+    name: str
+    make: str
+    minutes: float
+    files: frozenset[str]
+    digest: str
+
+
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", "-c", "core.quotePath=false", *arguments], text=True)
+
+
+def match_files(patterns: list[str], files: set[str]) -> set[str]:
+    expression = "|".join(fnmatch.translate(pattern + suffix) for pattern in patterns for suffix in ("", "/*"))
+    return set(filter(re.compile(expression).fullmatch, files))
+
+
+def assign_owners(
+    patterns: dict[str, list[str]], files: set[str], sources: set[str]
+) -> tuple[dict[str, str], list[str]]:
+    """Returns the owner of each file, and the mistakes in the patterns. The pattern with the fewest files wins."""
+    claims = [
+        ({pattern} if pattern in files else match_files([pattern], sources), part, pattern)
+        for part, owns in patterns.items()
+        for pattern in owns
+    ]
+    winners: dict[str, tuple[str, int]] = {}
+    mistakes = []
+    for matched, part, pattern in sorted(claims, key=lambda claim: len(claim[0])):
+        if not matched:
+            mistakes.append(f'"{pattern}" matches no file')
+        for file in sorted(matched):
+            owner, count = winners.setdefault(file, (part, len(matched)))
+            if owner != part and count == len(matched):
+                mistakes.append(f"both {owner} and {part} own {file}; give one of them a more specific pattern")
+    return {file: owner for file, (owner, _) in winners.items()}, mistakes
+
+
+def read_recipes(arguments: str) -> str:
+    """Returns the Makefile's variables that have a value, and the rules of the targets among the arguments."""
+    variables, _, rules = Path("Makefile").read_text().partition("\n##@")
+    variables = re.sub(r"^(#.*|\w+ \?=)\n", "", variables + "\n", flags=re.MULTILINE)
+    targets = "|".join(re.escape(word) for word in shlex.split(arguments))
+    recipes = re.findall(rf"^(?:{targets}):.*\n(?:[\t#].*\n)*", rules, re.MULTILINE)
+    return variables + re.sub(r" ## .*", "", "".join(recipes))
+
+
+def compute_digest(make: str, files: frozenset[str]) -> str:
+    digest = hashlib.sha256((make + read_recipes(make)).encode())
+    for file in sorted(files):
+        digest.update(file.encode() + hashlib.sha256(Path(file).read_bytes()).digest())
+    return digest.hexdigest()[:16]
+
+
+def find_unused_kubernetes_sets(parts: list[Part]) -> set[str]:
+    rows = [line.split() for line in Path(KUBERNETES_GROUPS).read_text().splitlines() if not line.startswith("#")]
+    words = [word for part in parts if part.make.startswith("e2e ") for word in shlex.split(part.make)]
+    named = {name for word in words if word.startswith("ONLY=") for name in word.removeprefix("ONLY=").split()}
+    return {row[1] for row in rows} - named - {"always"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Definitions:
+    parts: dict[str, Part]
+    budget_seconds: int
+    overdue_commits: int
+    # These stop a command from starting. A run that is in progress continues while someone edits the checkout.
+    mistakes: list[str]
+
+    @classmethod
+    def load(cls) -> Self:
+        settings = tomllib.loads(Path(DEFINITIONS).read_text())
+        for name, part in settings["parts"].items():
+            if set(part) != {"make", "minutes", "owns"}:
+                raise PartsError(f"{DEFINITIONS}: the part {name} needs exactly the keys make, minutes and owns")
+        listed = git("ls-files", "--cached", "--others", "--exclude-standard").splitlines()
+        files = {file for file in listed if Path(file).is_file()}
+        sources = files - match_files(settings["unit_tests"], files)
+        patterns = {name: part["owns"] for name, part in settings["parts"].items()}
+        owners, mistakes = assign_owners(patterns, files, sources)
+        parts = {}
+        for name, part in settings["parts"].items():
+            owned = frozenset(file for file, owner in owners.items() if owner == name)
+            parts[name] = Part(name, part["make"], part["minutes"], owned, compute_digest(part["make"], owned))
+        for pattern in settings["required_paths"]:
+            if not (required := match_files([pattern], sources)):
+                mistakes.append(f'"{pattern}" matches no file')
+            mistakes += [f"no part owns {file}" for file in sorted(required - set(owners))]
+        if unused := find_unused_kubernetes_sets(list(parts.values())) - set(settings["covered_kubernetes_sets"]):
+            mistakes.append(f"no part runs these sets of {KUBERNETES_GROUPS}: {' '.join(sorted(unused))}")
+        return cls(parts, 60 * settings["ci_minutes"], settings["overdue_commits"], mistakes)
