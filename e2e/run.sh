@@ -21,6 +21,7 @@ target=${CARGO_TARGET_DIR:-$root/target}/debug
 namespace=borealis-e2e system=borealis-system
 image=${BOREALIS_IMAGE:-localhost/borealis:e2e} client_image=${BOREALIS_CLIENT_IMAGE:-localhost/borealis-client:e2e}
 groups=()
+declare -A is_last_of_set
 for name in "${@:-always}"; do
   case $name in
     build | versions) selected=$name ;;
@@ -31,6 +32,7 @@ for name in "${@:-always}"; do
     exit 2
   }
   mapfile -t -O ${#groups[@]} groups <<<"$selected"
+  is_last_of_set[${groups[-1]}]=1
 done
 passed=0 failed=0 failures='' kind_name='' own='' outside=nodeport
 work=$(mktemp -d)
@@ -707,6 +709,7 @@ for group in "${groups[@]}"; do
   # What a failure has left would make the next group fail as well.
   [ -n "${E2E_KEEP:-}" ] || k delete auroraclusters,aurorasnapshots,aurorabacktracks,aurorabluegreens --all --timeout=60s >/dev/null
   free_volumes
+  # The next set may replace the operator's pods, and with them their logs.
+  [ -z "${is_last_of_set[$group]:-}" ] || expect "the operator logged no error" no_errors
 done
-expect "the operator logged no error" no_errors
 finish

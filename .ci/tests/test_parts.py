@@ -215,6 +215,13 @@ class RepositoryTest(unittest.TestCase):
         self.write({".ci/parts.toml": DEFINITIONS.replace("owns = []", 'owns = ["src/sql_tests"]')})
         assert self.parts("owners", "--parts", "long")[2] == "src/sql_tests long\n"
 
+    def test_one_part_can_run_several_kubernetes_sets(self):
+        definitions = DEFINITIONS.replace('make = "long"', """make = "e2e ONLY='first second'" """)
+        self.write({".ci/parts.toml": definitions.replace("sets = []", 'sets = ["subset"]')})
+        self.write({"e2e/groups.txt": "a first A\nb second B\nc subset C\n"})
+        self.write({"Makefile": MAKEFILE + "\n.PHONY: e2e\ne2e:\n\t@echo $(ONLY) >>target/ran\n"})
+        assert self.parts("ci", "--parts", "long")[:2] == (0, ["first", "second"])
+
     def test_inherited_filter_does_not_reach_a_part(self):
         self.environment |= {"ONLY": "-filtered", "MAKEFLAGS": "-- ONLY=-filtered"}
         assert self.parts("ci", "--parts", "sql")[:2] == (0, ["sql"])
