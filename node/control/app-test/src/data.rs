@@ -7,6 +7,8 @@ use mysql::Conn;
 use node_setup::sql::{RawRow, SqlError, execute, for_each_row, query, quote_name};
 use node_sql_types::schema::TableName;
 
+use crate::sql_text::is_query;
+
 const ER_BAD_DB_ERROR: u16 = 1049;
 const ER_NO_SUCH_TABLE: u16 = 1146;
 const USER_DATABASES: &str =
@@ -145,12 +147,11 @@ fn read_tables(session: &mut Conn, databases: Option<&BTreeSet<String>>) -> Resu
 /// A check is a query or an expression. Like a condition in SQL, it is not true if its value is NULL.
 fn evaluate(session: &mut Conn, check: &str) -> Result<CheckResult, SqlError> {
     let check = check.trim().trim_end_matches(';');
-    let word =
-        check.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or_default();
-    let is_query = ["select", "with"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword));
     // The parentheses rule out a second statement, which could end the read-only transaction.
-    let statement =
-        format!("SELECT * FROM ({}{check}\n) AS result (value)", if is_query { "" } else { "SELECT " });
+    let statement = format!(
+        "SELECT * FROM ({}{check}\n) AS result (value)",
+        if is_query(check) { "" } else { "SELECT " }
+    );
     let mut rows: Vec<RawRow> = Vec::new();
     let result = for_each_row(session, &statement, |row| {
         rows.extend((rows.len() < 2).then_some(row));

@@ -3,6 +3,7 @@
 use node_fault_rules::trace::TraceEvent;
 
 use crate::execution::Execution;
+use crate::sql_text::skip_select_list;
 use crate::trace::{SessionId, Step, Trace};
 
 const STATEMENT_SHOWN_MAX: usize = 160;
@@ -39,9 +40,8 @@ pub(crate) fn source_of(trace: &Trace, index: usize) -> Option<String> {
 
 /// Shortens a long statement. An ORM's list of columns goes first, because the tables and the condition follow it.
 fn abbreviate(text: &str) -> String {
-    let from =
-        text.split_once(" FROM ").filter(|_| text.len() > STATEMENT_SHOWN_MAX && text.starts_with("SELECT "));
-    let text = from.map_or_else(|| text.to_owned(), |(_, rest)| format!("SELECT … FROM {rest}"));
+    let from = skip_select_list(text).filter(|_| text.len() > STATEMENT_SHOWN_MAX);
+    let text = from.map_or_else(|| text.to_owned(), |rest| format!("SELECT … {rest}"));
     let start: String = text.chars().take(STATEMENT_SHOWN_MAX).collect();
     if start.len() < text.len() { start + "…" } else { start }
 }

@@ -29,6 +29,7 @@ mod running_cluster;
 mod scenarios;
 mod scheduler;
 mod session;
+mod sql_text;
 mod trace;
 mod verdict;
 

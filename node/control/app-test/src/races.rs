@@ -15,6 +15,7 @@ use crate::explain;
 use crate::runner::{Action, Exit, Injection, Program, Run, RunPlan, Runner};
 use crate::scenarios::{Fault, Label, name_statement, owners};
 use crate::scheduler::{Order, Preemption};
+use crate::sql_text::has_select;
 use crate::trace::{Position, ProgramPoint, Step, Trace, Writes};
 use crate::verdict::{Judge, Outcome, Problem, Verdict};
 
@@ -43,9 +44,7 @@ fn diagnose(run: &Run, comparison: &Comparison) -> (&'static str, &'static str) 
     let own = run.trace.fault.map(|held| run.trace.since_commit(held)).unwrap_or_default();
     let statements = Vec::from_iter(own.iter().filter_map(|index| run.trace.steps[*index].statement()));
     let has_examined = |table| {
-        statements
-            .iter()
-            .any(|it| it.tables.contains(table) && (!it.verb.is_write() || it.text.contains("SELECT")))
+        statements.iter().any(|it| it.tables.contains(table) && (!it.verb.is_write() || has_select(&it.text)))
     };
     let inserts_twice =
         comparison.groups.iter().any(|(table, change, _)| *change == Change::Inserted && has_examined(table));

@@ -13,6 +13,7 @@ use crate::expected::{Anomaly, Comparison, Expected};
 use crate::explain;
 use crate::runner::{Run, Runner};
 use crate::scenarios::{Evidence, Fault, REPLICA_LAG, Scenario};
+use crate::sql_text::is_increment_of;
 use crate::trace::{ProgramPoint, Writes, describe, kind_of};
 
 const DIFFERENCES_SHOWN_MAX: usize = 3;
@@ -337,8 +338,7 @@ impl Judge<'_> {
         // If the amounts are random, only the number of commits can be compared.
         let adds_varying_amount = |write: &TracedStatement| {
             let mut columns = write.tables.iter().flat_map(|table| self.expected.varying_amounts(table));
-            columns
-                .any(|column| ["+", "-"].iter().any(|sign| write.text.contains(&format!("{column} {sign} "))))
+            columns.any(|column| is_increment_of(&write.text, column))
         };
         let is_wrong =
             commits.is_some() && fault.is_per_transaction() && writes.iter().any(adds_varying_amount);
