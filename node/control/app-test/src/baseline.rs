@@ -24,6 +24,8 @@ pub(crate) struct Baseline<'a> {
     pub(crate) plan: RunPlan<'a>,
     pub(crate) runs: Vec<Run>,
     pub(crate) expected: Expected,
+    /// Every kind of transaction that a control run has committed, with its count if that was always the same.
+    pub(crate) commit_counts: BTreeMap<TransactionKind, Option<usize>>,
     /// Whether the program's sessions are active at the same time.
     pub(crate) is_concurrent: bool,
     /// False once the program has turned out to depend on certain IDs.
@@ -66,28 +68,32 @@ impl<'a> Baseline<'a> {
         if let Some(name) = runner.options.ignore.iter().find(|name| !exists(name)) {
             return Err(TestError::Untestable(format!("--ignore {name} names no table and no TABLE.COLUMN")));
         }
-        Self::with_second_run(runner, plan, first, is_concurrent, began)
+        Self::new(runner, plan, first, is_concurrent, began).with_second_run()
     }
 
     /// Runs programs one after another. They may fail, as long as they always do.
     pub(crate) fn of_sequence(runner: &'a Runner<'a>, programs: &[&'a Program]) -> Result<Self, TestError> {
         let (plan, began) = (runner.plan(programs), Instant::now());
         let first = runner.run(&plan)?;
-        Self::with_second_run(runner, plan, first, false, began)
+        Self::new(runner, plan, first, false, began).with_second_run()
     }
 
-    fn with_second_run(
+    pub(crate) fn new(
         runner: &'a Runner<'a>,
         plan: RunPlan<'a>,
         first: Run,
         is_concurrent: bool,
         last_start: Instant,
-    ) -> Result<Self, TestError> {
+    ) -> Self {
         let learning = Learning { ignored: &runner.options.ignore, ids_vary: false, is_concurrent };
         let (expected, skips_ids) = (Expected::learn(&[&first.changes], learning), runner.resets_data());
-        let mut baseline =
-            Self { runner, plan, runs: vec![first], expected, is_concurrent, skips_ids, last_start };
-        baseline.add_control().map(|()| baseline)
+        let runs = vec![first];
+        let commit_counts = count_commits(&runs);
+        Self { runner, plan, runs, expected, commit_counts, is_concurrent, skips_ids, last_start }
+    }
+
+    fn with_second_run(mut self) -> Result<Self, TestError> {
+        self.add_control().map(|()| self)
     }
 
     pub(crate) fn first(&self) -> &Run {
@@ -143,8 +149,12 @@ impl<'a> Baseline<'a> {
                 "the commands are not repeatable: in the same order, they failed only once".into(),
             ));
         }
+        self.record_control(run)
+    }
+
+    pub(crate) fn record_control(&mut self, run: Run) -> Result<(), TestError> {
         self.runs.push(run);
-        self.expected = self.learn_with(&[]);
+        (self.expected, self.commit_counts) = (self.learn_with(&[]), count_commits(&self.runs));
         self.require_repeatable_rows()
     }
 
@@ -185,18 +195,14 @@ impl<'a> Baseline<'a> {
         );
         Err(TestError::Untestable(format!("this --check {state}: {}", self.runner.options.checks[check])))
     }
+}
 
-    /// Returns every kind of transaction that a control run has committed, with its count if that was always the same.
-    pub(crate) fn commit_counts(&self) -> BTreeMap<TransactionKind, Option<usize>> {
-        let counts = Vec::from_iter(self.runs.iter().map(|run| run.trace.commit_counts()));
-        let stable = |kind: &TransactionKind| {
-            counts[0]
-                .get(kind)
-                .copied()
-                .filter(|count| counts.iter().all(|other| other.get(kind) == Some(count)))
-        };
-        counts.iter().flat_map(BTreeMap::keys).map(|kind| (kind.clone(), stable(kind))).collect()
-    }
+fn count_commits(runs: &[Run]) -> BTreeMap<TransactionKind, Option<usize>> {
+    let counts = Vec::from_iter(runs.iter().map(|run| run.trace.commit_counts()));
+    let stable = |kind: &TransactionKind| {
+        counts[0].get(kind).copied().filter(|count| counts.iter().all(|other| other.get(kind) == Some(count)))
+    };
+    counts.iter().flat_map(BTreeMap::keys).map(|kind| (kind.clone(), stable(kind))).collect()
 }
 
 /// Refuses a program that commits nothing, and a test suite that commits only its own set-up.

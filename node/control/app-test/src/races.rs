@@ -1,7 +1,7 @@
 //! Forces races, and compares their outcomes with those of serial orders. One session is held before each of its
 //! statements and commits in turn, while the program's other threads or another command run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crds::cluster::ClusterMode;
@@ -27,16 +27,28 @@ pub(crate) struct Race<T> {
     schedule: T,
 }
 
-/// Returns the label of a race in which a session is held at this step.
-fn label(runner: &Runner<'_>, trace: &Trace, index: usize, prefix: &str, suffix: &str) -> Label {
-    let (step, owner) = (&trace.steps[index], owners(trace).get(&index).copied());
-    let writes = owner
-        .and_then(|owner| trace.steps[owner].place.as_ref())
-        .map_or_else(Writes::default, |it| it.writes.clone());
-    let name = step.statement().map_or_else(|| "COMMIT".to_owned(), name_statement);
-    let identity = format!("{prefix}{}", step.place.as_ref().map(ProgramPoint::identity).unwrap_or_default());
-    Label::new(Fault::Race, runner.platform.mode(), &identity, &writes, &format!(" {name}{suffix}"))
-        .at(trace, index)
+/// Labels the races at the steps of one control run.
+struct RaceLabeler<'a> {
+    mode: ClusterMode,
+    trace: &'a Trace,
+    owners: BTreeMap<usize, usize>,
+}
+
+impl<'a> RaceLabeler<'a> {
+    fn new(runner: &Runner<'_>, trace: &'a Trace) -> Self {
+        Self { mode: runner.platform.mode(), trace, owners: owners(trace) }
+    }
+
+    /// Returns the label of a race in which a session is held at this step.
+    fn label(&self, index: usize, prefix: &str, suffix: &str) -> Label {
+        let (trace, step) = (self.trace, &self.trace.steps[index]);
+        let commit = self.owners.get(&index).and_then(|owner| trace.steps[*owner].place.as_ref());
+        let writes = commit.map_or_else(Writes::default, |it| it.writes.clone());
+        let name = step.statement().map_or_else(|| "COMMIT".to_owned(), name_statement);
+        let identity =
+            format!("{prefix}{}", step.place.as_ref().map(ProgramPoint::identity).unwrap_or_default());
+        Label::new(Fault::Race, self.mode, &identity, &writes, &format!(" {name}{suffix}")).at(trace, index)
+    }
 }
 
 /// Names the anomaly and its fix. `comparison` is that with the nearest serial order.
@@ -133,14 +145,18 @@ fn explain_finding(
 
 /// Returns the races among the program's own threads.
 pub(crate) fn plan_threads(runner: &Runner<'_>, baseline: &Baseline<'_>) -> Vec<Race<Preemption>> {
-    let mut places = BTreeSet::new();
-    let candidates =
-        baseline.runs.iter().flat_map(|run| run.schedule.race_places.iter().map(move |place| (run, place)));
-    let plan = |(run, preemption): (&Run, &Preemption)| {
-        let index = run.trace.steps.iter().position(|step| step.place.as_ref() == Some(&preemption.place))?;
-        Some(Race { label: label(runner, &run.trace, index, "", ""), schedule: preemption.clone() })
-    };
-    candidates.filter(|(_, preemption)| places.insert(&preemption.place)).filter_map(plan).collect()
+    let (mut places, mut races) = (BTreeSet::new(), Vec::new());
+    for run in &baseline.runs {
+        let labeler = RaceLabeler::new(runner, &run.trace);
+        for preemption in run.schedule.race_places.iter().filter(|it| places.insert(&it.place)) {
+            let index =
+                run.trace.steps.iter().position(|step| step.place.as_ref() == Some(&preemption.place));
+            races.extend(
+                index.map(|index| Race { label: labeler.label(index, "", ""), schedule: preemption.clone() }),
+            );
+        }
+    }
+    races
 }
 
 /// A fault or a preemption also changes the order of whole transactions, which is no error. Returns what is expected
@@ -298,6 +314,7 @@ impl<'a> Rivalry<'a> {
         }
         for program in 0..if places(0) == places(1) { 1 } else { 2 } {
             let ((trace, steps), mut seen) = (alone(program), BTreeSet::new());
+            let labeler = RaceLabeler::new(self.runner, trace);
             let last_commit =
                 steps.clone().rfind(|(_, step)| step.is_commit()).map_or(usize::MAX, |(index, _)| index);
             let steps = Vec::from_iter(steps.filter_map(|(index, step)| Some((index, step.place.as_ref()?))));
@@ -312,7 +329,7 @@ impl<'a> Rivalry<'a> {
                     && place.point != Position::AfterCommit
                     && seen.insert(place)
                 {
-                    let label = label(self.runner, trace, index, &format!("{name}\n{program}\n"), suffix);
+                    let label = labeler.label(index, &format!("{name}\n{program}\n"), suffix);
                     races.push(Race {
                         label,
                         schedule: HeldProgram {

@@ -272,7 +272,7 @@ impl Judge<'_> {
     /// Finds the end of the interrupted transaction, committed without its beginning.
     fn partial_transaction(&self, fault: Fault, writes: &[TracedStatement]) -> Option<Verdict> {
         let applies = matches!(fault, Fault::Deadlock | Fault::LostWrite | Fault::Restart | Fault::BlueGreen);
-        let (first, known) = (writes.first().filter(|_| applies)?, self.baseline.commit_counts());
+        let (first, known) = (writes.first().filter(|_| applies)?, &self.baseline.commit_counts);
         let whole = known.keys().filter(|kind| writes.iter().all(|write| kind.contains(write)));
         let fragment = self.run.trace.commits_after_fault().find(|commit| {
             commit.writes.first() == writes.last()
@@ -318,7 +318,7 @@ impl Judge<'_> {
     ) -> Option<Verdict> {
         let (trace, kind) = (&self.run.trace, kind_of(writes));
         let expected =
-            self.baseline.commit_counts().get(&kind).copied().flatten().filter(|_| self.runner.has_command());
+            self.baseline.commit_counts.get(&kind).copied().flatten().filter(|_| self.runner.has_command());
         let commits =
             expected.map(|expected| (trace.commit_counts().get(&kind).copied().unwrap_or(0), expected));
         let commits = commits.filter(|(actual, expected)| actual != expected);
