@@ -80,3 +80,11 @@ impl TestError {
         move |source| Self::File { action, path: path.to_owned(), source }
     }
 }
+
+/// Formats an error with all its causes.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(source) => format!("{error}: {}", error_chain(source)),
+        None => error.to_string(),
+    }
+}

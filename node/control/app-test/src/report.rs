@@ -12,7 +12,7 @@ use crate::runner::Run;
 use crate::scenarios::{Fault, Label, STALE_ENDPOINT_SECONDS};
 use crate::trace::describe;
 use crate::verdict::{Outcome, Problem, Verdict};
-use crate::{TestError, TestOptions, explain, junit};
+use crate::{TestError, TestOptions, error_chain, explain, junit};
 
 const OUTPUT_LINES_SHOWN: usize = 5;
 pub(crate) const OUT_OF_TIME: &str = "Skipped, because --time-limit was reached.";
@@ -283,10 +283,7 @@ impl<'a> Report<'a> {
     /// Completes the report, and returns the result that sets the exit code.
     pub(crate) fn finish(mut self, result: Result<(), TestError>) -> Result<(), TestError> {
         let result = result.inspect(|()| self.print_summary()).and_then(|()| self.require_judgement());
-        self.error = result.as_ref().err().map(|error| {
-            let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-            Vec::from_iter(causes.map(ToString::to_string)).join(": ")
-        });
+        self.error = result.as_ref().err().map(|error| error_chain(error));
         if self.options.output == OutputFormat::Json {
             print_line(&serde_json::to_string(&self).expect("a report serializes to JSON"));
         }

@@ -75,6 +75,7 @@ use default_dirs::DefaultDataDirs;
 use failover::FailoverError;
 use fault_proxy::PartitionKind;
 use manifest::ManifestError;
+use node_app_test::error_chain;
 use node_archive::ArchiveError;
 use ports::PortsError;
 use process_commands::ProcessTargetError;
@@ -174,14 +175,6 @@ impl PlaygroundError {
             | PlaygroundError::BackgroundExited { .. }
             | PlaygroundError::NotReady { .. } => 1,
         }
-    }
-}
-
-/// Formats an error with all its causes.
-pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(source) => format!("{error}: {}", error_chain(source)),
-        None => error.to_string(),
     }
 }
 
