@@ -225,7 +225,12 @@ fn run_threads(
     Ok((verdict, run))
 }
 
-fn judge_threads(runner: &Runner<'_>, baseline: &Baseline<'_>, expected: &Expected, run: &Run) -> Verdict {
+pub(crate) fn judge_threads(
+    runner: &Runner<'_>,
+    baseline: &Baseline<'_>,
+    expected: &Expected,
+    run: &Run,
+) -> Verdict {
     let (judge, comparison) =
         (Judge { runner, baseline, expected, run }, expected.compare(&run.changes, None));
     if let Some(verdict) = wrong_outcome(&judge, &comparison).or_else(|| judge.stale_check()) {

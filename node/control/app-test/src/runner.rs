@@ -94,7 +94,7 @@ pub(crate) struct RunPlan<'a> {
 }
 
 pub(crate) struct Run {
-    execution: Execution,
+    pub(crate) execution: Execution,
     pub(crate) changes: Changes,
     pub(crate) before: Arc<Data>,
     pub(crate) checks: Vec<CheckResult>,

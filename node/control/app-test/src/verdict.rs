@@ -1,5 +1,8 @@
 //! Decides what a program did wrong in a scenario, or why that cannot be decided.
 
+#[cfg(test)]
+mod tests;
+
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
