@@ -127,8 +127,8 @@ mod tests {
     #[test]
     fn select_is_found_only_as_a_keyword() {
         for (statement, expected) in [
-            ("INSERT INTO seats SELECT MAX (n) + ? FROM seats", true),
-            ("UPDATE seats SET row# = (SELECT ?)", true),
+            ("INSERT INTO tasks SELECT MAX (n) + ? FROM tasks", true),
+            ("UPDATE tasks SET row# = (SELECT ?)", true),
             ("INSERT INTO SELECTIONS (IS_SELECTED) VALUES (?)", false),
             ("INSERT INTO forms (select) VALUES (?)", false),
         ] {
