@@ -11,7 +11,7 @@
 //! apply      ReconcileOutcome   writes to the API server and sends requests to the nodes
 //! ```
 
-mod apply;
+pub(crate) mod apply;
 pub(crate) mod build;
 mod node_tls;
 pub(crate) mod observe;
@@ -311,4 +311,4 @@ fn cluster_ref(cluster: &DeserializeGuardedCluster) -> Option<ClusterRef> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -35,7 +35,7 @@ struct PlatformState {
     has_moved_endpoints: Option<bool>,
 }
 
-/// Answers the controller from what the worker has prepared, so that no blocking thread waits for the API server.
+/// Answers the controller from what the reconciliation has prepared, so that no blocking thread waits for the API server.
 #[derive(Clone, Default)]
 pub(super) struct KubernetesPlatform(Arc<Mutex<PlatformState>>);
 
@@ -63,7 +63,11 @@ struct WriterRelay {
     running: Option<(IpAddr, AbortOnDropHandle<()>)>,
 }
 
+/// The connections of one deployment, and what it remembers between reconciliations. Losing it only repeats steps.
 pub(super) struct DeploymentSession {
+    pub(super) id: String,
+    /// Whether green has become an owner of the Secrets that its spec names.
+    pub(super) has_shared_secrets: bool,
     context: Arc<Context>,
     platform: KubernetesPlatform,
     controller: Arc<Mutex<DeploymentController<KubernetesPlatform>>>,
@@ -73,8 +77,15 @@ pub(super) struct DeploymentSession {
 impl DeploymentSession {
     pub(super) fn new(context: Arc<Context>, id: String) -> DeploymentSession {
         let platform = KubernetesPlatform::default();
-        let controller = Arc::new(Mutex::new(DeploymentController::new(id, platform.clone())));
-        DeploymentSession { context, platform, controller, relays: Default::default() }
+        let controller = Arc::new(Mutex::new(DeploymentController::new(id.clone(), platform.clone())));
+        DeploymentSession {
+            id,
+            has_shared_secrets: false,
+            context,
+            platform,
+            controller,
+            relays: Default::default(),
+        }
     }
 
     /// Reads the clusters' current credentials.

@@ -10,39 +10,27 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::events::EventType;
 use node_api::blue_green::DeploymentStatus;
-use node_setup::blue_green::DeploymentError;
 
+use super::green;
+use super::observe::ObservedDeployment;
 use super::role::BlueGreenRole;
-use super::{BlueGreenError, DeploymentResources, green};
 use crate::controller::status::ClusterEvent;
 use crate::operations::status::{find_condition, progress_conditions};
 
 /// Keeps a report of the upgrade prechecks from filling the status.
 const DETAILS_CHARS_MAX: usize = 4096;
 
-pub(super) fn after_provisioning(result: Result<(), BlueGreenError>) -> DeploymentStatus {
-    let (state, details) = match result {
-        Ok(()) => (Provisioning, "creating green".to_owned()),
-        Err(BlueGreenError::Deployment(DeploymentError::Refused(reason))) => (InvalidConfiguration, reason),
-        Err(error) => (Provisioning, error.to_string()),
-    };
-    DeploymentStatus { state, details, ..DeploymentStatus::default() }
-}
-
 /// Adds what only Kubernetes knows to the writers' answers.
-pub(super) fn with_resources(
-    observed: DeploymentStatus,
-    resources: &DeploymentResources,
-) -> DeploymentStatus {
-    let DeploymentResources { deployment, status, blue, green } = resources;
-    let with = |state, details| DeploymentStatus { state, details, ..observed.clone() };
-    if status.phase == SwitchoverCompleted || observed.state == SwitchoverCompleted {
+pub(super) fn with_resources(reported: DeploymentStatus, observed: &ObservedDeployment) -> DeploymentStatus {
+    let ObservedDeployment { deployment, status, blue, green, .. } = observed;
+    let with = |state, details| DeploymentStatus { state, details, ..reported.clone() };
+    if status.phase == SwitchoverCompleted || reported.state == SwitchoverCompleted {
         // Green may already be blue in its next deployment.
         return with(SwitchoverCompleted, String::new());
     }
     let missing = match (blue, green) {
         (_, None) => status.green.as_ref(),
-        (None, Some(_)) if !observed.is_decided => Some(&deployment.spec.blue),
+        (None, Some(_)) if !reported.is_decided => Some(&deployment.spec.blue),
         _ => None,
     };
     if let Some(name) = missing {
@@ -51,11 +39,11 @@ pub(super) fn with_resources(
             format!("the cluster {name} has been deleted: delete this deployment"),
         );
     }
-    let Some(green) = green else { return observed };
-    match observed.state {
-        InvalidConfiguration | SwitchoverInProgress => observed,
+    let Some(green) = green else { return reported };
+    match reported.state {
+        InvalidConfiguration | SwitchoverInProgress => reported,
         // A writer that knows the latest switchover cannot be reached.
-        _ if observed.attempt < status.switchover.unsigned_abs() => {
+        _ if reported.attempt < status.switchover.unsigned_abs() => {
             with(status.phase, "waiting for the writers".to_owned())
         }
         Provisioning | Available if !green::is_ready(green) => {
@@ -65,26 +53,26 @@ pub(super) fn with_resources(
             let cause = cause.map(|condition| format!(": {}", condition.message)).unwrap_or_default();
             with(Provisioning, format!("waiting for {} to be ready with its spec{cause}", green.name_any()))
         }
-        _ => observed,
+        _ => reported,
     }
 }
 
 pub(super) fn next_status(
-    resources: &DeploymentResources,
-    observed: DeploymentStatus,
+    observed: &ObservedDeployment,
+    reported: DeploymentStatus,
     now: Timestamp,
 ) -> AuroraBlueGreenStatus {
-    let DeploymentResources { deployment, status: old, blue, green } = resources;
+    let ObservedDeployment { deployment, status: old, blue, green, .. } = observed;
     let to_i64 = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let (phase, generation) = (observed.state, deployment.metadata.generation.unwrap_or_default());
-    let switchover = i32::try_from(observed.attempt).unwrap_or(i32::MAX).max(old.switchover);
+    let (phase, generation) = (reported.state, deployment.metadata.generation.unwrap_or_default());
+    let switchover = i32::try_from(reported.attempt).unwrap_or(i32::MAX).max(old.switchover);
     let is_requested = deployment.spec.switchover > switchover;
     let is_ready = phase == SwitchoverCompleted || (phase == Available && !is_requested);
     let is_stalled = phase == InvalidConfiguration || (phase == SwitchoverFailed && !is_requested);
-    let details: String = observed.details.chars().take(DETAILS_CHARS_MAX).collect();
+    let details: String = reported.details.chars().take(DETAILS_CHARS_MAX).collect();
     let cause = (format!("{phase:?}"), details.clone());
     let resume_at =
-        observed.resume_at.map(|at| ResumePosition { file: at.file, position: to_i64(at.position) });
+        reported.resume_at.map(|at| ResumePosition { file: at.file, position: to_i64(at.position) });
     AuroraBlueGreenStatus {
         observed_generation: generation,
         phase,
@@ -92,7 +80,7 @@ pub(super) fn next_status(
         green: old.green.clone().or(green.as_ref().map(ResourceExt::name_any)),
         endpoint_name: old.endpoint_name.clone().or(blue.as_ref().map(BlueGreenRole::endpoint_name_of)),
         switchover,
-        seconds_behind: observed.seconds_behind.filter(|_| phase != SwitchoverCompleted).map(to_i64),
+        seconds_behind: reported.seconds_behind.filter(|_| phase != SwitchoverCompleted).map(to_i64),
         resume_at: old.resume_at.clone().or(resume_at),
         conditions: progress_conditions((is_ready, is_stalled), cause, &old.conditions, generation, now),
     }

@@ -299,14 +299,14 @@ fn apply_error(action: &'static str, target: &str) -> impl FnOnce(kube::Error) -
     move |source| ApplyError { action, target, source: Box::new(source) }
 }
 
-fn ignore_not_found(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
+pub(crate) fn ignore_not_found(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         other => other,
     }
 }
 
-pub(super) fn dynamic_api(context: &Context, at: &ClusterRef, kind: ChildKind) -> Api<DynamicObject> {
+pub(crate) fn dynamic_api(context: &Context, at: &ClusterRef, kind: ChildKind) -> Api<DynamicObject> {
     let resource = match kind {
         ChildKind::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
         ChildKind::Service => ApiResource::erase::<Service>(&()),

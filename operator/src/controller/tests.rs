@@ -1,6 +1,6 @@
 //! Runs whole reconciliations against a mock API server.
 
-mod api_server;
+pub(crate) mod api_server;
 mod blockers;
 mod operations;
 mod reserved_names;
