@@ -11,6 +11,7 @@ use crds::rules::NAME_LENGTH_MAX;
 use crds::setup::{KeyReference, UserSpec};
 use crds::validate::validate_spec;
 use kube::ResourceExt;
+use node_setup::blue_green::VersionChange;
 use serde_json::{Value, json};
 
 use super::role::BlueGreenRole;
@@ -100,7 +101,7 @@ pub(super) fn manifest(deployment: &AuroraBlueGreen, blue: &AuroraCluster) -> Re
     spec.parameters.extend(overrides.parameters.clone());
     validate_spec(&name, &spec)
         .map_err(|errors| format!("green's spec would be invalid: {}", join_spec_errors(&errors)))?;
-    if blue.spec.selected_engine_version().is_some() && spec.selected_engine_version().is_none() {
+    if matches!(VersionChange::between(&blue.spec, &spec), VersionChange::Downgrade { .. }) {
         return Err("green's engine version cannot be older than blue's".to_owned());
     }
     let mut green = AuroraCluster::new(&name, spec);

@@ -19,7 +19,7 @@ use crds::names::{ANNOTATION_GREEN_OF, ClusterDomain, ClusterName};
 use kube::{Resource, ResourceExt};
 use node_api::MYSQL_PORT;
 use node_api::blue_green::{DeploymentMember, DeploymentStatus, Side};
-use node_setup::blue_green::{DeploymentError, DeploymentProgress};
+use node_setup::blue_green::{DeploymentError, DeploymentProgress, VersionChange};
 use serde_json::{Value, json};
 
 use super::apply::DeploymentOutcome;
@@ -112,8 +112,7 @@ fn creation_steps(
         let endpoint = domain.host(&service, &deployment.namespace().unwrap_or_default());
         DeploymentMember { cluster: cluster.name_any(), endpoint, port: MYSQL_PORT }
     };
-    let is_upgrade =
-        blue.spec.selected_engine_version().is_none() && green.spec.selected_engine_version().is_some();
+    let is_upgrade = VersionChange::between(&blue.spec, &green.spec) == VersionChange::Upgrade;
     Ok(vec![
         DeploymentStep::Begin { blue: member(blue), green: member(&green), is_upgrade },
         DeploymentStep::CreateGreen(Box::new(green)),

@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use crds::cluster::AuroraClusterSpec;
 use mysql::Conn;
 use node_api::blue_green::{
     DeploymentMember, DeploymentObservation, DeploymentRecord, DeploymentState, DeploymentStatus, Phase,
@@ -47,6 +48,29 @@ pub enum DeploymentError {
     Refused(String),
     #[error("{0}")]
     Platform(String),
+}
+
+/// How green's engine version relates to blue's.
+#[derive(Debug, PartialEq, Eq)]
+pub enum VersionChange {
+    Unchanged,
+    /// Blue must pass the prechecks for version 8.4.
+    Upgrade,
+    /// The deployment must be refused.
+    Downgrade {
+        blue_version: String,
+    },
+}
+
+impl VersionChange {
+    pub fn between(blue: &AuroraClusterSpec, green: &AuroraClusterSpec) -> Self {
+        // A spec selects no version if it has the oldest one.
+        match (blue.selected_engine_version(), green.selected_engine_version()) {
+            (None, Some(_)) => Self::Upgrade,
+            (Some(blue_version), None) => Self::Downgrade { blue_version },
+            _ => Self::Unchanged,
+        }
+    }
 }
 
 /// The result of [`DeploymentController::advance`].

@@ -7,6 +7,7 @@ use crds::cluster::{ClusterMode, ENGINE_VERSION_PARAMETER};
 use crds::names::ClusterName;
 use crds::validate::ValidatedCluster;
 use node_api::blue_green::{DeploymentMember, Side};
+use node_setup::blue_green::VersionChange;
 
 use super::{Deployment, siblings};
 use crate::PlaygroundError;
@@ -95,7 +96,7 @@ impl NewDeployment {
             registry.deployments.push(entry);
             Ok(())
         })?;
-        let upgrades = record.spec.selected_engine_version() != source.spec.selected_engine_version();
+        let upgrades = VersionChange::between(&source.spec, &record.spec) == VersionChange::Upgrade;
         let [blue_member, green_member] = members;
         let mut controller = deployment.controller();
         if let Err(error) = controller.begin(blue_member, green_member, upgrades) {
@@ -162,7 +163,7 @@ fn green_record(
     while !ClusterName::is_valid(&record.cluster) && record.cluster.len() > "a-green-abc123".len() {
         record.cluster.remove(record.cluster.len() - "a-green-abc123".len());
     }
-    let (spec, blue_version) = (&mut record.spec, blue.spec.selected_engine_version());
+    let spec = &mut record.spec;
     // Green's source is blue, and the backup location belongs to blue.
     (spec.replication, spec.backup) = (None, None);
     if options.replaces_parameters {
@@ -170,12 +171,12 @@ fn green_record(
     }
     spec.parameters.remove(ENGINE_VERSION_PARAMETER);
     spec.parameters.extend(manifest::to_spec_parameters(&options.parameters));
-    spec.engine_version = options.engine_version.clone().or(blue_version.clone());
-    match (blue_version, spec.selected_engine_version()) {
-        (Some(version), None) => {
-            Err(rejected(format!("green cannot be older than blue, which has {version}")))
+    spec.engine_version = options.engine_version.clone().or_else(|| blue.spec.selected_engine_version());
+    match VersionChange::between(&blue.spec, spec) {
+        VersionChange::Downgrade { blue_version } => {
+            Err(rejected(format!("green cannot be older than blue, which has {blue_version}")))
         }
-        _ => Ok(record),
+        VersionChange::Unchanged | VersionChange::Upgrade => Ok(record),
     }
 }
 
