@@ -15,6 +15,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::finalizer::{Error as FinalizerError, finalizer};
 use kube::{Api, Resource, ResourceExt};
 use node_api::blue_green::DeploymentStatus;
+use node_error_codes::ER_PARSE_ERROR;
 use node_setup::blue_green::{DeploymentController, DeploymentError, DeploymentProgress};
 use node_setup::sql::SqlError;
 use serde::de::DeserializeOwned;
@@ -29,9 +30,6 @@ use super::{BlueGreenError, status};
 use crate::context::{Context, FIELD_MANAGER};
 use crate::controller::apply::{dynamic_api, ignore_not_found};
 use crate::controller::status::publish_event;
-
-/// The error with which an image that predates deployments answers their commands.
-const SYNTAX_ERROR: u16 = 1064;
 
 /// The result of a plan whose steps have all succeeded.
 #[derive(Debug)]
@@ -158,7 +156,8 @@ pub(super) async fn apply(
             DeploymentStep::RemoveRecords { sides, allows_old_image } => {
                 match session.run(move |controller| controller.remove(&sides)).await {
                     Err(DeploymentError::Sql {
-                        source: SqlError::Server { code: SYNTAX_ERROR, .. }, ..
+                        source: SqlError::Server { code: ER_PARSE_ERROR, .. },
+                        ..
                     }) if allows_old_image => {}
                     removed => removed?,
                 }

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use mysql::Conn;
+use node_error_codes::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use node_setup::sql::{RawRow, SqlError, execute, for_each_row, query, quote_name};
 use node_sql_types::schema::TableName;
 
 use crate::sql_text::is_query;
 
-const ER_BAD_DB_ERROR: u16 = 1049;
-const ER_NO_SUCH_TABLE: u16 = 1146;
 const USER_DATABASES: &str =
     "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'borealis_operator')";
 

@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 use mysql::Conn;
+use node_error_codes::{ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_ERROR};
 use node_fault_rules::trace::{
     ResumeAction, TRACE_VERSION, TraceCommand, TraceRecord, TraceRequest, TraceSettings,
 };
@@ -19,7 +20,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// How long the cluster may take to recover from the previous scenario.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The server's codes for a refused trace and for a missing privilege.
-const REFUSALS: [u16; 2] = [1105, 1227];
+const REFUSALS: [u16; 2] = [ER_UNKNOWN_ERROR, ER_SPECIFIC_ACCESS_DENIED_ERROR];
 
 enum LinkEvent {
     Attached,

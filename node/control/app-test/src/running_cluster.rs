@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use crds::cluster::ClusterMode;
 use mysql::{Conn, Opts};
+use node_error_codes::ER_UNKNOWN_SYSTEM_VARIABLE;
 use node_locks::Mutex;
 use node_mysql_client::TlsPolicy;
 use node_setup::sql::{SqlError, query, query_row};
 
 use crate::{Address, Cluster, Endpoints, OPT_IN_PARAMETER, Platform, TestError, connect};
 
-const ER_UNKNOWN_SYSTEM_VARIABLE: u16 = 1193;
 /// A reader endpoint leads to any replica, so a certain one may need several attempts for each.
 const ATTEMPTS_PER_INSTANCE: usize = 10;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use crds::cluster::ClusterMode;
+use node_error_codes::ER_LOCK_DEADLOCK;
 use node_fault_rules::trace::{TracedStatement, Verb};
 use node_setup::sql::digest;
 use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, FaultTiming};
@@ -86,7 +87,7 @@ impl Fault {
     /// Returns the rule that has this fault's effect at a place.
     fn rule(self, place: &ProgramPoint) -> Option<FaultRule> {
         let action = match self {
-            Self::Deadlock | Self::Conflict => FaultAction::Error(1213),
+            Self::Deadlock | Self::Conflict => FaultAction::Error(ER_LOCK_DEADLOCK),
             Self::LostRead | Self::LostWrite | Self::LostCommit | Self::LostReply => FaultAction::Disconnect,
             Self::Failover => FaultAction::Failover,
             Self::WriterLoss | Self::ReplicaRemoved => FaultAction::Crash,

@@ -6,6 +6,7 @@ mod tests;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use node_error_codes::{ER_OPTION_PREVENTS_STATEMENT, ER_READ_ONLY_MODE};
 use node_fault_rules::trace::{TraceEvent, TracedStatement, Verb};
 use node_sql_types::schema::TableName;
 use serde::Serialize;
@@ -302,7 +303,10 @@ impl Judge<'_> {
         };
         let mut refusals = BTreeMap::<u64, usize>::new();
         for step in trace.steps[start..].iter().filter(|step| step.session.instance == old) {
-            if matches!(step.event, TraceEvent::Finished { error: Some(1290 | 1836), .. }) {
+            if matches!(
+                step.event,
+                TraceEvent::Finished { error: Some(ER_OPTION_PREVENTS_STATEMENT | ER_READ_ONLY_MODE), .. }
+            ) {
                 *refusals.entry(step.session.connection).or_default() += 1;
             }
         }
