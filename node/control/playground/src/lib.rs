@@ -130,7 +130,7 @@ pub enum PlaygroundError {
     NotReady {
         cluster: String,
         seconds: u64,
-        /// The processes that are not ready, each with its last log line.
+        /// The processes that are not ready, each with the reason or its last log line.
         missing: String,
         data_dir: PathBuf,
     },

@@ -29,8 +29,9 @@ impl StartupProgress {
             let names: Vec<String> = report.unready_processes().into_iter().map(|(name, _)| name).collect();
             let awaited = if names.is_empty() { "a writer".to_owned() } else { names.join(", ") };
             print_notice(&format!(
-                "Still waiting for {awaited} after {} s...",
-                self.started.elapsed().as_secs()
+                "Still waiting for {awaited} after {} s{}...",
+                self.started.elapsed().as_secs(),
+                report.startup_obstacle()
             ));
         } else {
             return;

@@ -480,6 +480,12 @@ pub(crate) mod tests {
                 .for_each(|node| node.write_error = Some("disk full".into()))),
             "Unavailable: 6 storage nodes reject writes: disk full."
         );
+        assert_eq!(
+            first_line(|report| report.storage.iter_mut().for_each(|node| {
+                (node.state, node.write_error) = (ProcessState::Starting, Some("disk full".into()));
+            })),
+            "Unavailable: writes fail because 0 of 6 storage nodes are ready, and the write quorum needs 4: disk full."
+        );
         assert!(first_line(|report| report.instances[0].state = ProcessState::Paused).contains("no writer"));
         let stale =
             first_line(|report| report.targets.as_mut().expect("set").cluster = vec!["shop-2".into()]);

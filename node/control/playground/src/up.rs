@@ -281,8 +281,9 @@ fn not_ready_error(
 ) -> PlaygroundError {
     let missing = report.map(StatusReport::unready_processes).unwrap_or_default();
     let lines = missing.iter().map(|(name, state)| {
-        let last_log_line = layout.log_tail(name, 1).join("");
-        format!("  {name} is {state:?}: {last_log_line}")
+        let node = report.and_then(|report| report.storage.iter().find(|node| node.name == *name));
+        let write_error = node.and_then(|node| node.write_error.clone());
+        format!("  {name} is {state:?}: {}", write_error.unwrap_or_else(|| layout.log_tail(name, 1).join("")))
     });
     PlaygroundError::NotReady {
         cluster: cluster.to_owned(),

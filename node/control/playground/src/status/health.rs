@@ -61,6 +61,14 @@ impl StatusReport {
             .then(|| format!("{ready} of {all} storage nodes are ready, and the write quorum needs {needed}"))
     }
 
+    /// Returns a suffix that says why a storage node cannot finish starting, such as a full disk. It may be empty.
+    pub(crate) fn startup_obstacle(&self) -> String {
+        let mut starting = self.storage.iter().filter(|node| node.state == ProcessState::Starting);
+        starting
+            .find_map(|node| node.write_error.as_ref())
+            .map_or_else(String::new, |error| format!(": {error}"))
+    }
+
     pub(crate) fn health(&self) -> Health {
         if let Some(reason) = self.write_outage_reason() {
             return Health { state: HealthState::Unavailable, summary: format!("{reason}.") };
@@ -105,7 +113,7 @@ impl StatusReport {
     /// Returns the reason why writes fail, if they do.
     fn write_outage_reason(&self) -> Option<String> {
         if let Some(loss) = self.describe_quorum_loss() {
-            return Some(format!("writes fail because {loss}"));
+            return Some(format!("writes fail because {loss}{}", self.startup_obstacle()));
         }
         let ready = self.storage.iter().filter(|node| node.state == ProcessState::Ready);
         let errors: Vec<&str> = ready.filter_map(|node| node.write_error.as_deref()).collect();
