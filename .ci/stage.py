@@ -8,9 +8,11 @@ import argparse
 import contextlib
 import ctypes
 import os
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -18,6 +20,8 @@ PR_SET_CHILD_SUBREAPER = 36
 # How long a stage may take to clean up after it has been told to stop.
 GRACE_SECONDS = 30
 TIMEOUT_EXIT_CODE = 124
+# With less free disk space, test clusters may not start.
+LOW_DISK_BYTES = 2 << 30
 
 
 def lower_priority() -> None:
@@ -52,6 +56,12 @@ def run(command: list[str], limit_seconds: int, *, idle: bool) -> int:
     return code if code >= 0 else 128 - code
 
 
+def report_low_disk_space() -> None:
+    for directory in (Path.cwd(), tempfile.gettempdir()):
+        if (free_bytes := shutil.disk_usage(directory).free) < LOW_DISK_BYTES:
+            print(f"The failure may come from a full disk: {directory} has {free_bytes >> 20} MiB free.")
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--idle", action="store_true", help="use only CPU time that no other process needs")
@@ -66,6 +76,8 @@ def main() -> int:
     started = time.monotonic()
     code = run(options.command, options.seconds, idle=options.idle)
     result = {0: "ok", TIMEOUT_EXIT_CODE: "FAILED, timed out"}.get(code, f"FAILED with exit code {code}")
+    if code != 0:
+        report_low_disk_space()
     cpu_seconds = os.times().children_user + os.times().children_system
     print(f"=== {options.name}: {result}, {time.monotonic() - started:.0f} s elapsed, {cpu_seconds:.0f} s CPU time")
     return code
