@@ -80,6 +80,38 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
+    /// Applies ALTER USER or SET PASSWORD, and returns the accounts that do not exist.
+    fn apply_account_specs(
+        &self,
+        txn: &mut dyn StoreTxn,
+        accounts: &[AccountSpec],
+        sets_password: bool,
+    ) -> SqlResult<Vec<AccountName>> {
+        let mut missing = Vec::new();
+        for spec in accounts {
+            // The binary log has only the account's last password.
+            if spec.old_password.is_some() && accounts.iter().filter(|it| it.name == spec.name).count() > 1 {
+                return Err(SqlError::unsupported(
+                    "a second password for an account that the statement names twice",
+                ));
+            }
+            match self.lock_account(txn, &spec.name)? {
+                Some(mut account) => {
+                    apply_account_spec(&mut account, spec, self.now_seconds())?;
+                    if spec.credential.is_some() && !sets_password {
+                        self.check_authentication_policy(&account)?;
+                    }
+                    self.put_account(txn, account)?;
+                }
+                None => missing.push(spec.name.clone()),
+            }
+        }
+        if sets_password && !missing.is_empty() {
+            return Err(SqlError::new(ER_PASSWORD_NO_MATCH, "Can't find any matching row in the user table"));
+        }
+        Ok(missing)
+    }
+
     /// Applies an account statement in `txn` and returns the notes to raise.
     fn change_accounts_in_txn(
         &self,
@@ -104,33 +136,7 @@ impl DdlExecutor<'_> {
                 });
             }
             AccountChange::Alter { accounts, if_exists, sets_password } => {
-                let mut missing = Vec::new();
-                for spec in accounts {
-                    // The binary log has only the account's last password.
-                    if spec.old_password.is_some()
-                        && accounts.iter().filter(|it| it.name == spec.name).count() > 1
-                    {
-                        return Err(SqlError::unsupported(
-                            "a second password for an account that the statement names twice",
-                        ));
-                    }
-                    match self.lock_account(txn, &spec.name)? {
-                        Some(mut account) => {
-                            apply_account_spec(&mut account, spec, self.now_seconds())?;
-                            if spec.credential.is_some() && !sets_password {
-                                self.check_authentication_policy(&account)?;
-                            }
-                            self.put_account(txn, account)?;
-                        }
-                        None => missing.push(spec.name.clone()),
-                    }
-                }
-                if *sets_password && !missing.is_empty() {
-                    return Err(SqlError::new(
-                        ER_PASSWORD_NO_MATCH,
-                        "Can't find any matching row in the user table",
-                    ));
-                }
+                let missing = self.apply_account_specs(txn, accounts, *sets_password)?;
                 return error_or_account_notes("ALTER USER", &missing, *if_exists, missing_account_error);
             }
             AccountChange::Drop { accounts, if_exists, role } => {
