@@ -28,6 +28,10 @@ use super::role::BlueGreenRole;
 use super::{BlueGreenError, POLL_INTERVAL, green, status};
 use crate::operations::status::accepts_operations;
 
+/// A longer delay during a switchover would lengthen the pause of blue's writes. Without any, the operator would poll
+/// the API server continuously while no writer is reachable.
+const SWITCHOVER_DELAY_MAX: Duration = Duration::from_millis(50);
+
 /// One step of a deployment's plan.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum DeploymentStep {
@@ -235,8 +239,7 @@ pub(super) fn conclude(
         (ReconcileStage::Ended, _) => Requeue::Never,
         (ReconcileStage::New, InvalidConfiguration) => Requeue::Idle,
         _ if observed.is_completed() && !observed.is_deleted() => Requeue::Idle,
-        // A delay would lengthen the pause of blue's writes.
-        (_, SwitchoverInProgress) if !has_failed => Requeue::After(Duration::ZERO),
+        (_, SwitchoverInProgress) if !has_failed => Requeue::After(delay.min(SWITCHOVER_DELAY_MAX)),
         _ => Requeue::After(delay),
     };
     (Some(status), requeue)

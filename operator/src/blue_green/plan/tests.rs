@@ -32,7 +32,6 @@ fn report(
 
 const APPLIED: Result<DeploymentOutcome, DeploymentError> = Ok(DeploymentOutcome::Applied);
 const POLL: Requeue = Requeue::After(POLL_INTERVAL);
-const AT_ONCE: Requeue = Requeue::After(Duration::ZERO);
 
 fn failure() -> Result<DeploymentOutcome, DeploymentError> {
     Err(DeploymentError::Platform("down".to_owned()))
@@ -193,15 +192,15 @@ fn only_the_secrets_that_blue_controls_and_green_uses_are_shared_before_a_switch
 }
 
 #[test]
-fn running_switchover_never_waits_for_a_requeue() {
-    let (observed, step_delay) = (requested(1), Duration::from_millis(50));
+fn running_switchover_is_requeued_as_soon_as_its_next_step_is_due() {
+    let (observed, step_delay) = (requested(1), Duration::from_millis(5));
     let waiting = progress(SwitchoverInProgress, 1, step_delay);
     let started = Ok(DeploymentOutcome::SwitchoverRequested(waiting.status.clone()));
-    let running = (SwitchoverInProgress, String::new(), AT_ONCE);
-    assert_eq!(report(&observed, plan_for(&observed, Available, 0), started), running);
+    let running = |delay| (SwitchoverInProgress, String::new(), Requeue::After(delay));
+    assert_eq!(report(&observed, plan_for(&observed, Available, 0), started), running(SWITCHOVER_DELAY_MAX));
     assert_eq!(stop_advancing(&waiting, POLL_INTERVAL / 2), None);
     assert_eq!(stop_advancing(&waiting, POLL_INTERVAL), Some(step_delay));
-    assert_eq!(report(&observed, plan(&observed, waiting), APPLIED), running);
+    assert_eq!(report(&observed, plan(&observed, waiting), APPLIED), running(step_delay));
 }
 
 #[test]
