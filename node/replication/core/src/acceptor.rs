@@ -32,6 +32,7 @@
 //! the log. Every reply that follows an [`AcceptorAction::Persist`] in the action list waits until that
 //! record is durable.
 
+mod assertions;
 mod ballots;
 mod conflict_detection;
 mod fences;
@@ -315,6 +316,7 @@ impl Acceptor {
         rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
+        let (before, first_action) = (self.addressed_state(&request), out.len());
         match request {
             Request::Propose(txn) => self.handle_propose(txn, rows, out),
             Request::Accept { txn, ballot, value, body } => {
@@ -341,6 +343,7 @@ impl Acceptor {
             Request::Join(node, generation) => self.handle_join(node, generation, out),
             _ => {}
         }
+        self.assert_promises_kept(&before, &out[first_action..]);
         self.emit_ordered_txns(out);
     }
     /// Replays a log record after a restart. The caller only needs to perform the resulting
@@ -436,6 +439,7 @@ impl Acceptor {
         };
         self.mark_base_writers_committed(&txn, rows, out);
         let vote = self.compute_vote(&txn, rows);
+        self.assert_vote_valid(&txn, &vote);
         self.set_vote(&txn, vote.clone());
         out.push(AcceptorAction::Persist(LogRecord::Voted(txn.clone(), vote.clone())));
         out.push(AcceptorAction::Reply(Reply::Voted { txn: txn.id, vote }));
@@ -635,7 +639,11 @@ impl Acceptor {
     }
 
     fn emit_ordered_txns(&mut self, out: &mut Vec<AcceptorAction>) {
+        let before = cfg!(debug_assertions).then(|| self.ordering.ordered().clone());
         let items = self.ordering.drain();
+        if let Some(before) = before {
+            assertions::assert_causal_order(before, &items, self.ordering.ordered());
+        }
         if items.is_empty() {
             return;
         }

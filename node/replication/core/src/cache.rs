@@ -27,6 +27,7 @@ use bytes::Bytes;
 use self::block::{BlockApplyResult, CachedBlock};
 use self::purge::TombstoneIndex;
 use crate::ids::{Key, KeyVersion, VersionVector};
+use crate::invariants::debug_assert_invariant;
 use crate::txn::{KeyRange, SharedTxn};
 use crate::wire::{self, ChangeFeedItem, ChunkRow, JoinedBytes, RowChunk, RowVersion};
 
@@ -454,6 +455,11 @@ impl Cache {
     }
 
     fn add(&mut self, start: Key, block: CachedBlock) {
+        debug_assert_invariant!(
+            !self.contains(&start) && self.next_block_start(&start).is_none_or(|next| !block.covers(&next)),
+            "cached blocks never overlap: {start:?} to {:?}",
+            block.end
+        );
         self.stats.bytes += block.bytes();
         if let Some(tombstones) = &mut self.tombstones {
             tombstones.track_block(&start, block.first_deletion());

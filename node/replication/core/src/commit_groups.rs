@@ -24,6 +24,7 @@ use crate::coordinator::{Millis, Proposal};
 use crate::ids::{Height, Key, KeyMap, KeyVersion, TxnId, VersionVector, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::instance::CommitError;
+use crate::invariants::debug_assert_invariant;
 use crate::locked_keys::{self, LockedKey};
 use crate::locks::{KeySpan, LockOwner};
 use crate::purge;
@@ -398,6 +399,10 @@ impl<W> CommitGroups<W> {
             group.wakers.insert(owner, waker);
             return MemberStep::Wait(gather_until);
         }
+        debug_assert_invariant!(
+            group.predecessor.is_none(),
+            "a commit group is proposed only after its predecessor has committed: {id:?}"
+        );
         group.state = GroupState::Proposed;
         let mut writes: Vec<Write> = group.writes.values().cloned().collect();
         let check = |(key, base): (&Key, &Option<KeyVersion>)| ReadCheck { key: key.clone(), base: *base };
@@ -422,6 +427,11 @@ impl<W> CommitGroups<W> {
             Err(error) => return self.fail(id, &error),
         };
         let group = self.remove_group(id);
+        debug_assert_invariant!(
+            group.state == GroupState::Proposed,
+            "only a proposed commit group commits: {id:?} is {:?}",
+            group.state
+        );
         let version = |key: &Key| group.writes.get(key).map(|write| write.version(txn));
         for participant in self.participants.values_mut() {
             participant.group.take_if(|group| *group == id);

@@ -40,6 +40,7 @@ use crate::acceptor::opened_stream;
 use crate::ids::{
     Ballot, Epoch, Incarnation, Seq, StorageId, StreamPosition, TxnId, TxnOutcome, TxnStreamId, VersionVector,
 };
+use crate::invariants::{assert_invariant, debug_assert_invariant};
 use crate::membership::{DiskGenerations, NODES_MAX};
 use crate::quorum::{ClusterMode, Quorum};
 use crate::round_trip::RoundTripEstimator;
@@ -327,6 +328,11 @@ impl Coordinator {
     }
     /// Starts counting a node's replies and sends it every pending request.
     fn resend_pending_to_node(&mut self, node: StorageId) {
+        assert_invariant!(
+            self.reported_generations[usize::from(node.0)] == self.generations,
+            "replies form a quorum only under the same disk generations: node {} has reported others",
+            node.0
+        );
         self.up.add(node);
         if let Some(closure) = &self.closure {
             self.out.push(CoordinatorAction::Send(node, Request::Activated(closure.clone())));
@@ -414,7 +420,8 @@ impl Coordinator {
             sent: now,
             resend: RESEND_MS,
         };
-        self.open.insert(id, open);
+        let replaced = self.open.insert(id, open);
+        debug_assert_invariant!(replaced.is_none(), "a transaction id is proposed once: {id}");
         self.out.push(CoordinatorAction::Broadcast(Request::Propose(txn)));
         Some(id)
     }

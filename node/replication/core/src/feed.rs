@@ -16,6 +16,7 @@ use bytes::Bytes;
 
 use crate::coordinator::Millis;
 use crate::ids::{Incarnation, TxnStreamId, VersionVector};
+use crate::invariants::debug_assert_invariant;
 use crate::txn::Txn;
 use crate::wire::{ChangeFeedItem, Reply, WIRE_VERSION, Wire, WriterSlotInfo, WriterSlotSet};
 
@@ -135,6 +136,11 @@ impl ChangeFeedBuffer {
     pub fn next_chunk_number(&self) -> u64 {
         self.first + self.chunks.len() as u64
     }
+    /// Returns the version vector at which a buffered chunk, or the next one, starts.
+    fn position_before(&self, number: u64) -> &VersionVector {
+        let previous = number.checked_sub(1).and_then(|previous| self.chunk(previous));
+        previous.map_or(&self.begin, |previous| &previous.after)
+    }
     fn chunk(&self, number: u64) -> Option<&Arc<ChangeFeedBatch>> {
         self.chunks.get(usize::try_from(number.checked_sub(self.first)?).ok()?)
     }
@@ -191,6 +197,12 @@ impl ChangeFeedSubscriber {
         // If the next chunk was evicted, the subscriber was too slow and must read from the row store.
         let next = self.next.filter(|next| *next >= feed.first);
         if let Some(next) = next {
+            debug_assert_invariant!(
+                self.at.covers(feed.position_before(next)),
+                "a subscriber's feed has no gap: it is at {}, and its next chunk starts at {}",
+                self.at,
+                feed.position_before(next)
+            );
             return feed.chunk(next).cloned().map_or(NextFeedDelivery::Wait, NextFeedDelivery::Chunk);
         }
         if self.history_lost || self.at.is_empty() && !feed.end.is_empty() {

@@ -3,6 +3,12 @@
 //! A bug is active only with the `injected-bugs` feature, which the shipped binary does not request, and only
 //! while the current thread holds an [`InjectedBugGuard`]. A workspace build that enables the feature for all
 //! crates therefore behaves the same.
+//!
+//! While a bug is active, a failed assertion ([`crate::invariants`]) is recorded and does not panic. One run then
+//! shows both whether an assertion would have stopped it, and whether the simulation's own checks detect the bug.
+
+use std::cell::Cell;
+use std::fmt;
 
 /// A protocol rule that a test can deliberately violate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +122,8 @@ pub enum InjectedBug {
 }
 
 thread_local! {
-    static ACTIVE_BUG: std::cell::Cell<Option<InjectedBug>> = const { std::cell::Cell::new(None) };
+    static ACTIVE_BUG: Cell<Option<InjectedBug>> = const { Cell::new(None) };
+    static FIRST_VIOLATION: Cell<Option<String>> = const { Cell::new(None) };
 }
 
 /// Keeps an injected bug active on this thread until it is dropped.
@@ -126,6 +133,7 @@ pub struct InjectedBugGuard(());
 /// Activates the bug on this thread.
 pub fn inject(bug: InjectedBug) -> InjectedBugGuard {
     ACTIVE_BUG.set(Some(bug));
+    FIRST_VIOLATION.set(None);
     InjectedBugGuard(())
 }
 
@@ -138,4 +146,18 @@ impl Drop for InjectedBugGuard {
 /// Returns whether the bug is active on this thread. Always false without the `injected-bugs` feature.
 pub fn is_injected(bug: InjectedBug) -> bool {
     cfg!(feature = "injected-bugs") && ACTIVE_BUG.get() == Some(bug)
+}
+
+/// Records a failed assertion if a bug is active on this thread. Returns whether one is.
+pub(crate) fn record_violation(invariant: fmt::Arguments<'_>) -> bool {
+    let is_active = ACTIVE_BUG.get().is_some_and(is_injected);
+    if is_active {
+        FIRST_VIOLATION.set(FIRST_VIOLATION.take().or_else(|| Some(invariant.to_string())));
+    }
+    is_active
+}
+
+/// Removes and returns the first assertion that has failed on this thread since the last [`inject`].
+pub fn take_violation() -> Option<String> {
+    FIRST_VIOLATION.take()
 }

@@ -37,6 +37,7 @@ use crate::block_reads::BlockReadTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis, Proposal};
 use crate::election::{Election, SINGLE_MASTER_SLOT};
 use crate::ids::{Epoch, Incarnation, StorageId, TxnId, TxnOutcome, TxnStreamId, VersionVector, WriterSlot};
+use crate::invariants::assert_invariant;
 use crate::liveness::ClusterHealth;
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
@@ -507,6 +508,11 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         self.links.on_disconnected(node);
         self.publish_writer_lease(out);
         self.publish_read_lease(out);
+        assert_invariant!(
+            !self.links.lease.is_granted_by(node) && !self.links.read_leases.is_granted_by(node),
+            "an instance stops relying on a node's leases before it closes the connection: node {}",
+            node.0
+        );
         out.push(InstanceAction::Close(node));
         self.on_node_unavailable(node, out);
     }

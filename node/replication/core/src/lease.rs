@@ -17,6 +17,7 @@ use crate::coordinator::Millis;
 use crate::election::{LEASE_MS, SILENT_MS};
 use crate::ids::{Epoch, Incarnation, StorageId};
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::invariants::assert_invariant;
 use crate::quorum::Quorum;
 
 /// The writer's side of the lease: which storage nodes have granted it, and when.
@@ -48,6 +49,9 @@ impl WriterLease {
     /// lease.
     pub(crate) fn on_connection_lost(&mut self, node: StorageId) {
         self.granted[usize::from(node.0)] = None;
+    }
+    pub(crate) fn is_granted_by(&self, node: StorageId) -> bool {
+        self.granted[usize::from(node.0)].is_some()
     }
     /// Returns until when reads may be served, or `None` without grants from a read quorum.
     pub(crate) fn valid_until(&self) -> Option<Millis> {
@@ -128,6 +132,11 @@ impl WriterLeaseGrantor {
         if epoch > self.set_newest_epoch && bound && !is_injected(InjectedBug::LeaseForgotten) {
             return false;
         }
+        let is_holder = now >= self.unknown_until && self.granted.is_some_and(|(to, _)| to == incarnation);
+        assert_invariant!(
+            epoch <= self.set_newest_epoch || is_holder || !self.is_lease_active(now),
+            "a storage node refuses other writers while its lease lasts: {epoch:?} at {now} ms, {self:?}"
+        );
         self.set_newest_epoch = self.set_newest_epoch.max(epoch);
         true
     }

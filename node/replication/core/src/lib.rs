@@ -31,6 +31,7 @@
 //! | [`cache`] | cached blocks of rows with version chains |
 //! | [`purge`] | removing tombstones, and rewriting purged keys |
 //! | [`storable`] | the row store's limits on keys and values |
+//! | [`invariants`] | assertions of the invariants |
 //! | [`injected_bugs`] | deliberate protocol violations for tests |
 //! | [`wire`] | messages and their encoding |
 
@@ -52,6 +53,7 @@ mod fixtures;
 pub mod ids;
 pub mod injected_bugs;
 pub mod instance;
+pub mod invariants;
 mod lease;
 pub mod liveness;
 pub mod locked_keys;

@@ -25,6 +25,7 @@ use smallvec::SmallVec;
 use self::messages::ListedLock;
 use self::ranges::{GapLocks, InsertedKeys};
 use crate::ids::{Key, KeyMap};
+use crate::invariants::debug_assert_invariant;
 use crate::txn::KeyRange;
 
 pub mod client;
@@ -83,6 +84,13 @@ struct KeyLock {
 impl KeyLock {
     fn can_grant(&self, mode: LockMode) -> bool {
         self.holders.iter().all(|(_, held)| held.is_compatible_with(mode))
+    }
+    fn assert_holders_compatible(&self) {
+        debug_assert_invariant!(
+            self.holders.len() <= 1 || self.holders.iter().all(|(_, mode)| *mode == LockMode::Shared),
+            "an exclusive lock has one holder: {:?}",
+            self.holders
+        );
     }
     /// Grants the lock to as many waiters as possible, from the front of the queue.
     fn grant_waiters(&mut self, woken: &mut Vec<(LockOwner, bool)>) {
@@ -255,6 +263,7 @@ impl LockTable {
             Some(_) => true,
             None if entry.queue.is_empty() && entry.can_grant(mode) => {
                 entry.holders.push((owner, mode));
+                entry.assert_holders_compatible();
                 self.held.entry(owner).or_default().keys.push_back(key.clone());
                 return AcquireResult::Granted;
             }
@@ -419,6 +428,7 @@ impl LockTable {
         locks.holders.retain(|(other, _)| Some(*other) != holder);
         let mut served = Vec::new();
         locks.grant_waiters(&mut served);
+        locks.assert_holders_compatible();
         for (owner, upgrade) in served {
             self.waiting.remove(&owner);
             if !upgrade {

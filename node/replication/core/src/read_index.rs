@@ -19,6 +19,7 @@ use crate::coordinator::Millis;
 use crate::election::RIVAL_RECOVERY_DELAY_MS;
 use crate::ids::{Seq, StorageId, TxnId, TxnStreamId, VersionVector};
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::invariants::assert_invariant;
 
 /// Minimum interval between lag probes.
 pub(crate) const PROBE_MS: Millis = 500;
@@ -159,7 +160,11 @@ impl<A> ReadIndexTracker<A> {
         if round.answered.len() + usize::from(is_injected(InjectedBug::ReadQuorumTooSmall)) < self.quorum {
             return;
         }
-        if let Some(ReadIndexRound { target: vector, waiting, since, .. }) = self.round.take() {
+        if let Some(ReadIndexRound { target: vector, waiting, since, answered, .. }) = self.round.take() {
+            assert_invariant!(
+                answered.len() >= self.quorum,
+                "a read index includes the replies of a read quorum: only {answered:?} have replied"
+            );
             self.round_duration = now.saturating_sub(since).max(self.round_duration / 8 * 7);
             self.targets.push(ReadIndexTarget {
                 vector,

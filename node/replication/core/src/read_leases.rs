@@ -23,6 +23,7 @@ use smallvec::SmallVec;
 use crate::coordinator::{Millis, NodeSet};
 use crate::ids::{Incarnation, StorageId, TxnId, VersionVector};
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::invariants::assert_invariant;
 use crate::lease::quorum_grant_time;
 use crate::quorum::Quorum;
 use crate::round_trip::RoundTripEstimator;
@@ -160,6 +161,9 @@ impl HeldReadLeases {
     pub(crate) fn on_connection_lost(&mut self, node: StorageId) {
         self.granted[usize::from(node.0)] = None;
     }
+    pub(crate) fn is_granted_by(&self, node: StorageId) -> bool {
+        self.granted[usize::from(node.0)].is_some()
+    }
     /// Returns until when local reads are linearizable, or 0 if they are not.
     pub(crate) fn valid_until(&self, applied: &VersionVector) -> Millis {
         let newest = self.granted.iter().flatten().map(|(_, since)| *since);
@@ -284,8 +288,26 @@ impl<C> CommitAckQueue<C> {
                 && others.all(|(incarnation, from)| by.difference(*from).len() >= write || has(incarnation))
                 || is_injected(InjectedBug::ReadersForgotten)
         });
-        let visible = visible.inspect(|waiting| self.round_trip.record(now.saturating_sub(waiting.since)));
-        visible.map(|waiting| (waiting.txn, waiting.client)).collect()
+        let visible: Vec<_> = visible.collect();
+        let acknowledge = |waiting: UnacknowledgedCommit<C>| {
+            self.assert_visible(&waiting);
+            self.round_trip.record(now.saturating_sub(waiting.since));
+            (waiting.txn, waiting.client)
+        };
+        visible.into_iter().map(acknowledge).collect()
+    }
+    /// Asserts that every instance that may hold leases from a read quorum has applied the commit.
+    fn assert_visible(&self, UnacknowledgedCommit { txn, reports, .. }: &UnacknowledgedCommit<C>) {
+        // A node that has not reported may have granted a lease to any instance.
+        let silent = self.quorum.nodes().saturating_sub(reports.by.len());
+        let may_read_locally = |grants: usize| grants + silent >= self.quorum.read();
+        let is_behind = |(reader, from): &(Incarnation, NodeSet)| {
+            *reader != self.own && may_read_locally(from.len()) && !self.has_applied(*reader, *txn)
+        };
+        assert_invariant!(
+            !may_read_locally(0) && !reports.leased.iter().any(is_behind),
+            "a commit is acknowledged only after the holders of read leases have applied it: {txn}"
+        );
     }
     /// Returns a query for the current lease holders to broadcast, if a commit has waited much longer than usual.
     /// A query makes every storage node write its log.

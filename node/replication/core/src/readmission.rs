@@ -26,6 +26,7 @@ use crate::apply_order::TxnApplyOrder;
 use crate::catch_up::CatchUpTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis};
 use crate::ids::{Incarnation, Key, StorageId, VersionVector, WriterSlot};
+use crate::invariants::assert_invariant;
 use crate::membership::{DiskGeneration, DiskGenerations, JoinReport, JoinReports};
 use crate::purge;
 use crate::quorum::Quorum;
@@ -528,9 +529,13 @@ impl Readmission {
     /// for the row store after the copy finished.
     pub(crate) fn on_rows_durable(&mut self, context: ReadmissionContext) {
         let ReadmissionStage::Persist { ordered } = &self.stage else { return };
-        assert!(
+        assert_invariant!(
             context.ordering.ordered() == ordered,
             "no decision may be ordered while the copied rows are flushed"
+        );
+        assert_invariant!(
+            self.reports.has_quorum(),
+            "a new disk votes only with the reports of a write quorum"
         );
         let volume = self.volume.expect("the members have reported the volume id");
         let generation = self.generation.expect("the generation is announced before any member reports");

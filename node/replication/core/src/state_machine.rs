@@ -24,12 +24,11 @@
 mod checkpoints;
 #[cfg(test)]
 mod fuzz;
+mod log_buffer;
 mod peers;
 mod purging;
 #[cfg(test)]
 mod tests;
-
-use std::collections::VecDeque;
 
 use bytes::Bytes;
 
@@ -42,6 +41,7 @@ use crate::ids::{
     Ballot, BulkPayloadId, ConnectionId, Epoch, Incarnation, StorageId, TxnId, TxnOutcome, VersionVector,
 };
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::invariants::assert_invariant;
 use crate::membership::{DiskGeneration, DiskGenerations};
 use crate::purge::{PeerPurgeStatuses, PurgeStage};
 use crate::quorum::ClusterMode;
@@ -50,12 +50,9 @@ use crate::readmission::{self, CopyRetryReason, Readmission};
 use crate::txn::frees_space;
 use crate::wire::{ChangeFeedItem, Membership, Reply, Request, RowVersions, Vote, Wire};
 
+use log_buffer::LogBuffer;
 pub use purging::DiskSpaceState;
 
-/// Maximum delay before writing log records that no reply waits for, unless a vote triggers a write sooner.
-const LAZY_WRITE_DELAY_MS: Millis = 50;
-/// Retry delay after a failed log write.
-const LOG_RETRY_MS: Millis = 200;
 /// The row store is flushed when this many log segments cannot be deleted because their transactions are not
 /// durable in it yet.
 const SEGMENTS_MAX: usize = 4;
@@ -215,39 +212,6 @@ pub enum StorageLogEvent {
     Resolved(TxnId, TxnOutcome),
 }
 
-/// Records waiting to be written to the accept log, and the state of its segments.
-#[derive(Default)]
-struct LogBuffer {
-    pending: Vec<Bytes>,
-    bytes: usize,
-    /// When the oldest pending record was buffered, or when the last write failed.
-    since: Option<Millis>,
-    /// Whether a reply is waiting for the pending records.
-    awaited: bool,
-    /// Whether the next write must start a new segment because an older one is damaged.
-    force_new_segment: bool,
-    /// The error of the last write, if it failed.
-    failed: Option<String>,
-    /// The log segments, each with the version vector up to which the row store must be durable before older
-    /// segments can be deleted.
-    segments: VecDeque<(u64, VersionVector)>,
-}
-
-impl LogBuffer {
-    /// Returns when the pending records must be written even if no reply waits for them.
-    fn due(&self) -> Option<Millis> {
-        let delay = if self.failed.is_some() { LOG_RETRY_MS } else { LAZY_WRITE_DELAY_MS };
-        self.since.map(|since| since + delay)
-    }
-    fn is_empty(&self) -> bool {
-        self.pending.is_empty() && !self.force_new_segment
-    }
-    fn clear(&mut self) {
-        self.pending.clear();
-        (self.bytes, self.since, self.awaited) = (0, None, false);
-    }
-}
-
 pub struct StorageStateMachine {
     disk: DiskIdentity,
     limits: StorageLimits,
@@ -343,7 +307,11 @@ impl StorageStateMachine {
         self.acceptor.on_rows_applied(applied);
         let had = if is_injected(InjectedBug::SegmentDroppedEarly) { applied } else { durable };
         let mut free = None;
-        while let Some((segment, _)) = self.log.segments.pop_front_if(|(_, needs)| had.covers(needs)) {
+        while let Some((segment, needs)) = self.log.segments.pop_front_if(|(_, needs)| had.covers(needs)) {
+            assert_invariant!(
+                durable.covers(&needs),
+                "a log segment is deleted only when its rows are durable: it ends at {needs}, the rows at {durable}"
+            );
             free = Some(segment);
         }
         out.extend(free.map(StorageAction::DeleteSegmentsBefore));
@@ -382,7 +350,7 @@ impl StorageStateMachine {
         let writes = writes && !self.log.is_empty();
         let waits = writes && self.log.awaited && self.log.failed.is_none();
         if !waits || is_injected(InjectedBug::RepliesBeforeWrite) {
-            out.append(&mut self.pending_replies);
+            self.release_replies(out);
         }
         match writes {
             true => out.push(StorageAction::WriteLog),
@@ -436,7 +404,7 @@ impl StorageStateMachine {
                         out.push(StorageAction::FlushRows);
                     }
                 }
-                out.append(&mut self.pending_replies);
+                self.release_replies(out);
             }
             Err(reason) => {
                 self.log.failed = Some(reason);
@@ -462,8 +430,17 @@ impl StorageStateMachine {
         self.log.pending.push(record);
         self.log.since.get_or_insert(self.now);
     }
+    fn release_replies(&mut self, out: &mut Vec<StorageAction>) {
+        // A failed write drops the replies that waited for it, and the node then makes no further promise.
+        assert_invariant!(
+            !self.log.awaited || self.log.failed.is_some(),
+            "a vote or a promise is durable before a reply reveals it"
+        );
+        out.append(&mut self.pending_replies);
+    }
     /// Passes decided transactions to the row store once they are in the log.
     fn apply_logged_to_row_store(&mut self, out: &mut Vec<StorageAction>) {
+        assert_invariant!(self.log.pending.is_empty(), "the row store receives only logged transactions");
         if !self.unlogged.is_empty() {
             self.logged.append(&mut self.unlogged);
             if !matches!(out.last(), Some(StorageAction::ApplyToRows)) {
@@ -711,6 +688,11 @@ impl StorageStateMachine {
         for action in acceptor_actions.drain(..) {
             match action {
                 acceptor::AcceptorAction::Persist(record) => {
+                    assert_invariant!(
+                        self.is_member() && self.log.failed.is_none(),
+                        "only a member with a working log votes or promises: this disk is {:?}",
+                        self.disk.membership
+                    );
                     self.log.awaited = true;
                     self.buffer_record(&record);
                 }

@@ -172,6 +172,21 @@ impl KeyAccessIndex {
         }
         found
     }
+    /// Returns whether another small transaction writes a version slot that `txn` writes. This is for assertions, so
+    /// it compares the writes themselves and shares no rule with [`KeyAccessIndex::find_conflicts`].
+    pub(super) fn has_rival_writer(&self, txn: &Txn) -> bool {
+        txn.writes.iter().any(|write| {
+            let is_rival = |other: &Txn| {
+                let Some(other_write) = find_write(other, &write.key) else { return false };
+                match is_purge_floor_version(write.base) || is_purge_floor_version(other_write.base) {
+                    true => !txn.deps.sees(other.id) && !other.deps.sees(txn.id),
+                    false => write.height() == other_write.height(),
+                }
+            };
+            let mut claims = self.keys.get(&write.key).into_iter().flatten();
+            claims.any(|(other, _)| other.id != txn.id && is_rival(other))
+        })
+    }
     /// Returns the undecided transactions into whose read ranges `txn` writes and, unless `writes_only` is
     /// set, those that write into the read ranges of `txn`.
     fn find_range_conflicts(&self, txn: &Txn, writes_only: bool) -> Vec<TxnId> {

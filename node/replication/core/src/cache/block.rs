@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 
 use super::ActiveSnapshots;
 use crate::ids::{Key, TxnId, VersionVector};
+use crate::invariants::debug_assert_invariant;
 use crate::purge::is_purgeable;
 use crate::wire::{ChunkBuilder, ChunkRow, RowChunk, RowVersion, RowVersions};
 
@@ -160,6 +161,10 @@ impl CachedBlock {
     pub(super) fn purge(&mut self, oldest: &VersionVector) {
         let is_gone = |row: &RowVersions| is_purgeable(&row.versions[0], oldest);
         if self.rows.unpacked.iter().any(is_gone) {
+            debug_assert_invariant!(
+                self.rows.unpacked.iter().all(|row| !is_gone(row) || oldest.sees(row.versions[0].ver.txn)),
+                "a row is purged only when every snapshot sees its deletion: the oldest is {oldest}"
+            );
             let kept = self.rows.iter().filter(|row| !row.unpacked.is_some_and(is_gone));
             *self = CachedBlock::pack(self.end.take(), kept, |row| drop_versions_before(row, oldest));
         }

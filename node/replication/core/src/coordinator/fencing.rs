@@ -16,6 +16,7 @@ use super::{
 use crate::acceptor::{is_aborted_by_closure, opened_stream};
 use crate::apply_order::OVER;
 use crate::ids::{Ballot, Epoch, Incarnation, Seq, StorageId, TxnId, TxnOutcome, WriterSlot};
+use crate::invariants::debug_assert_invariant;
 use crate::txn::SharedTxn;
 use crate::wire::{EpochClosure, FencedTxn, Promise, Request};
 
@@ -237,6 +238,11 @@ impl Coordinator {
             return;
         }
         closure.listed.sort();
+        debug_assert_invariant!(
+            closure.listed.is_sorted_by(|(earlier, _), (later, _)| earlier < later),
+            "an epoch closure has one outcome for each transaction: {:?}",
+            closure.listed
+        );
         let closure = closure.clone();
         self.out.push(CoordinatorAction::Broadcast(Request::Activate(closure.clone())));
         fencing.sent = now;

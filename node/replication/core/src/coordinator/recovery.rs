@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 use super::{Coordinator, CoordinatorAction, Millis, NodeSet, PROMISE_GRACE_MS, RESEND_MS, iter_nodes};
 use crate::ids::{Ballot, StorageId, TxnId, TxnOutcome};
 use crate::injected_bugs::{self, InjectedBug};
+use crate::invariants::assert_invariant;
+use crate::quorum::Quorum;
 use crate::txn::SharedTxn;
 use crate::wire::{Promise, Request};
 
@@ -55,6 +57,31 @@ impl TxnRecovery {
                 format!("{value:?} at {ballot:?}: {accepted:?}")
             }
         }
+    }
+    /// Asserts that Paxos allows proposing `value` in `ballot`.
+    fn assert_may_propose(&self, txn: TxnId, ballot: Ballot, value: TxnOutcome, quorum: Quorum) {
+        let (prepared, may_abort) = match &self.phase {
+            RecoveryPhase::Prepare { ballot, promises, .. } if promises.len() >= quorum.write() => {
+                let non_accepts = promises.values().filter(|promise| promise.vote != Some(true)).count();
+                let may_abort = match promises.values().filter_map(|promise| promise.accepted).max() {
+                    Some((_, accepted)) => accepted == TxnOutcome::Abort,
+                    None => non_accepts + quorum.fast() > quorum.nodes(),
+                };
+                (Some(*ballot), may_abort)
+            }
+            RecoveryPhase::Conflicts { ballot, on } if on.is_empty() => (Some(*ballot), false),
+            _ => (None, false),
+        };
+        assert_invariant!(
+            prepared == Some(ballot),
+            "a ballot proposes one value, after the promises of a write quorum: {txn}, {}",
+            self.describe()
+        );
+        assert_invariant!(
+            value == TxnOutcome::Commit || may_abort,
+            "recovery never aborts a transaction that may have committed: {txn}, {}",
+            self.describe()
+        );
     }
     /// Returns the outstanding request, for retransmission or for a node that has just connected.
     pub(super) fn request(&self, txn: TxnId) -> Option<Request> {
@@ -238,6 +265,7 @@ impl Coordinator {
     fn send_accept(&mut self, txn: TxnId, ballot: Ballot, value: TxnOutcome) {
         let now = self.now;
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
+        recovery.assert_may_propose(txn, ballot, value, self.quorum);
         let body = recovery.body.clone();
         if value == TxnOutcome::Commit && body.is_none() {
             // Proposing COMMIT needs the transaction body. Some node accepted COMMIT and therefore has it, so

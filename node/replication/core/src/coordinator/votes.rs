@@ -5,6 +5,7 @@ use super::{
     SPLIT_VOTE_TIMEOUT_MS, STUCK_TIMEOUT_MS, UNABLE_TIMEOUT_MS, second_round_request,
 };
 use crate::ids::{Ballot, Epoch, StorageId, TxnId, TxnOutcome};
+use crate::invariants::assert_invariant;
 use crate::txn::SharedTxn;
 use crate::wire::{ChangeFeedItem, RecordedTxnOutcome, Vote};
 
@@ -79,6 +80,15 @@ impl Coordinator {
 
     pub(super) fn start_second_round(&mut self, txn: TxnId, value: TxnOutcome) {
         let Some(open) = self.open.get_mut(&txn) else { return };
+        assert_invariant!(
+            matches!(open.phase, ProposalPhase::Fast),
+            "only one value is sent in the coordinator's ballot: {txn} is in the phase {:?}",
+            open.phase
+        );
+        assert_invariant!(
+            value == TxnOutcome::Abort || open.accepts.len() >= self.quorum.write(),
+            "a second round proposes COMMIT only after a write quorum has accepted: {txn}"
+        );
         open.phase =
             ProposalPhase::SecondRound { value, accepted: NodeSet::default(), blocked: NodeSet::default() };
         (open.sent, open.resend) = (self.now, RESEND_MS);

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandleTypes, SLOW_MS, SessionResponse};
 use crate::coordinator::{Millis, Proposal, ProposalResult};
 use crate::ids::{StorageId, TxnId, VersionVector};
+use crate::invariants::assert_invariant;
 use crate::quorum::{ClusterMode, Quorum};
 use crate::txn::frees_space;
 
@@ -242,6 +243,13 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         out: &mut Vec<InstanceAction<A>>,
     ) {
         let Some(mut waiting) = self.commits.proposed.remove(&ticket) else { return };
+        if let ProposalResult::Committed(txn) = finish {
+            assert_invariant!(
+                self.applied.sees(txn),
+                "a commit is applied before it is acknowledged: {txn} at {}",
+                self.applied
+            );
+        }
         let (stale, blockers) = match finish {
             ProposalResult::Committed(txn) if self.mode() == ClusterMode::MultiMaster => {
                 self.awaiting_readers.on_committed(txn, waiting.requester, self.now, waiting.deadline);

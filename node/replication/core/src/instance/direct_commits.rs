@@ -14,6 +14,7 @@ use crate::coordinator::Millis;
 use crate::feed::{OWN_COMMITS_DELAY_MS, item_bytes};
 use crate::ids::{Seq, TxnId, TxnOutcome, VersionVector};
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::invariants::debug_assert_invariant;
 use crate::txn::SharedTxn;
 use crate::wire::{ChangeFeedItem, Request};
 
@@ -108,6 +109,27 @@ fn is_next(at: &VersionVector, txn: TxnId, item: &ChangeFeedItem) -> bool {
     position.epoch == txn.epoch && follows && has_dependencies
 }
 
+/// Asserts that an instance at `position` applies direct outcomes in an order that a storage node could have chosen.
+fn assert_stream_order(mut position: VersionVector, items: &[ChangeFeedItem]) {
+    for item in items {
+        let (writer_slot, to) = item.end_position();
+        let from = position.get(writer_slot);
+        debug_assert_invariant!(
+            to.epoch == from.epoch && to.seq.0.checked_sub(from.seq.0) == Some(1),
+            "a direct outcome follows its predecessor in the stream: {to} of {writer_slot:?} at {position}"
+        );
+        if let ChangeFeedItem::Commit(txn) = item {
+            debug_assert_invariant!(
+                position.covers(&txn.deps),
+                "a direct commit is applied after its dependencies: {} needs {} at {position}",
+                txn.id,
+                txn.deps
+            );
+        }
+        position.advance(writer_slot, to);
+    }
+}
+
 impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     /// Handles another writer's outcome. `body` is the transaction if it committed, or `None` if it aborted.
     pub(super) fn on_direct_outcome(&mut self, txn: TxnId, body: Option<SharedTxn>) {
@@ -123,6 +145,9 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         let items = self.direct_commits.take_ready(&self.applied, self.now);
         if items.is_empty() {
             return;
+        }
+        if cfg!(debug_assertions) {
+            assert_stream_order(self.applied.clone(), &items);
         }
         let confirmed = self.direct.confirmed_writers();
         self.applied_unreported |= items.iter().any(|item| !confirmed.contains(item.end_position().0));

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use super::{InstanceAction, InstanceStateMachine, ReplyHandleTypes};
 use crate::coordinator::Millis;
 use crate::ids::{Incarnation, TxnId, TxnOutcome, WriterSlot};
+use crate::invariants::debug_assert_invariant;
 use crate::quorum::ClusterMode;
 use crate::txn::SharedTxn;
 use crate::wire::{InstanceAddress, InstanceInfo, InstanceMessage, Request, WriterSlotSet};
@@ -245,6 +246,11 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     /// Sends the pings, the reports of the applied position, and the announcement that are due.
     pub(super) fn poll_direct_links(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let applied = self.direct_commits.reportable(&self.applied);
+        debug_assert_invariant!(
+            self.applied.covers(&applied),
+            "an instance reports only what it has applied: {applied} at {}",
+            self.applied
+        );
         for (instance, link) in &mut self.direct.links {
             let has_applied = link.unapplied.extract_if(.., |txn| applied.sees(*txn)).count() > 0;
             if std::mem::take(&mut link.has_unreported) || has_applied {

@@ -16,8 +16,9 @@ use std::time::Duration;
 use super::{InstanceAction, InstanceStateMachine, ReplyHandleTypes};
 use crate::ids::{Incarnation, StorageId, TxnId, TxnOutcome, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::invariants::assert_invariant;
 use crate::txn::SharedTxn;
-use crate::wire::{InstanceMessage, Reply, WriterSlotSet};
+use crate::wire::{InstanceMessage, Reply, Vote, WriterSlotSet};
 
 /// How long the relay waits for the readers, and the writer for the relay. A writer whose client is waiting has
 /// taken over before then.
@@ -76,6 +77,12 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         replies: &[(StorageId, Reply)],
         out: &mut Vec<InstanceAction<A>>,
     ) -> WriterSlotSet {
+        let accepts = replies.iter().filter(|(_, it)| matches!(it, Reply::Voted { vote: Vote::Accept, .. }));
+        assert_invariant!(
+            accepts.count() >= self.config.quorum.fast(),
+            "a relay distributes only what a fast quorum has accepted: {}",
+            txn.id
+        );
         let mut recipients: Vec<_> = self.direct.distribution_targets().collect();
         if recipients.extract_if(.., |(instance, _)| *instance == writer).count() == 0 {
             return WriterSlotSet::default();
@@ -147,8 +154,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 }
             };
             if commit.readers.iter().all(has_applied) {
-                let report = InstanceMessage::AppliedBy { txn: commit.txn, readers: commit.readers };
-                out.push(InstanceAction::SendToInstance(commit.writer, report));
+                self.report_applied(commit, out);
                 self.packer.restart_gathering(self.gather_scale(), now);
             } else if now < commit.deadline {
                 self.distribution.distributed.push(commit);
@@ -157,5 +163,18 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 commit.readers.into_iter().for_each(|late| self.unconfirm_link(late));
             }
         }
+    }
+
+    /// Tells the writer that the readers have applied its commit, after which it may acknowledge the commit.
+    fn report_applied(&self, commit: DistributedCommit, out: &mut Vec<InstanceAction<A>>) {
+        let DistributedCommit { txn, writer, readers, .. } = commit;
+        for reader in &readers {
+            assert_invariant!(
+                self.awaiting_readers.has_applied(*reader, txn)
+                    || *reader == self.config.incarnation && self.applied.sees(txn),
+                "a relay reports only the readers that have applied a commit: {reader:?} lacks {txn}"
+            );
+        }
+        out.push(InstanceAction::SendToInstance(writer, InstanceMessage::AppliedBy { txn, readers }));
     }
 }

@@ -11,6 +11,7 @@ use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandleTypes, SL
 use crate::coordinator::Millis;
 use crate::election::{SINGLE_MASTER_SLOT, WriterLossReason};
 use crate::ids::{Epoch, Seq, StreamPosition, TxnStreamId, WriterSlot};
+use crate::invariants::{assert_invariant, debug_assert_invariant};
 use crate::quorum::ClusterMode;
 
 /// How long to wait for in-flight commits before stepping down anyway.
@@ -194,6 +195,16 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     }
 
     pub(super) fn on_writer_slot_acquired(&mut self, stream: TxnStreamId) {
+        assert_invariant!(
+            self.writer_state.held_stream().is_none(),
+            "an instance holds one epoch at a time: it has acquired {stream:?} in the phase {:?}",
+            self.writer_state.phase
+        );
+        debug_assert_invariant!(
+            stream.epoch > self.writer_state.highest_epoch,
+            "an election chooses an epoch above all known ones: {stream:?} follows {:?}",
+            self.writer_state.highest_epoch
+        );
         self.links.on_writer_slot_acquired(stream.epoch);
         self.writer_state.phase = WriterSlotPhase::Opening(stream);
     }

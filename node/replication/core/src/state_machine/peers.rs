@@ -4,6 +4,7 @@ use super::{StorageAction, StorageLogEvent, StorageNodeAccess, StorageStateMachi
 use crate::acceptor;
 use crate::catch_up;
 use crate::ids::{BulkPayloadId, StorageId};
+use crate::invariants::assert_invariant;
 use crate::membership::{self, DiskGeneration};
 use crate::read_index;
 use crate::readmission::{self, FullCopyStartState, Readmission, ReadmissionContext};
@@ -150,6 +151,13 @@ impl StorageStateMachine {
         node: &mut dyn StorageNodeAccess,
         out: &mut Vec<StorageAction>,
     ) {
+        assert_invariant!(
+            !matches!(
+                (self.disk.membership, membership),
+                (Membership::Empty | Membership::Lost(_), Membership::Member(_))
+            ),
+            "an empty or damaged disk becomes a member only by forming a volume or by readmission"
+        );
         self.disk.membership = membership;
         let joins =
             self.with_readmission(node, out, |join, context| join.on_generation_durable(generation, context));
@@ -170,6 +178,10 @@ impl StorageStateMachine {
                 current.number, self.disk.id.0
             )
         } else if behind {
+            assert_invariant!(
+                self.catch_up.members().len() >= self.acceptor.quorum.write(),
+                "a lagging node gives up its promises only while the other members are a write quorum"
+            );
             "the other storage nodes no longer have the transactions that this node missed".to_owned()
         } else {
             return None;

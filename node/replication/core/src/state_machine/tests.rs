@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use super::log_buffer::{LAZY_WRITE_DELAY_MS, LOG_RETRY_MS};
 use super::*;
 use crate::fixtures::{EmptyNode, quorum, txn, up_to};
 use crate::ids::{Ballot, BulkPayloadId, Seq, WriterSlot};
