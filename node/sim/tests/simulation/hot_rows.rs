@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use node_core::injected_bugs::InjectedBug;
+use node_core::injected_bugs::{InjectedBug, take_violation};
 use node_core::quorum::ClusterMode;
 use node_sim::{SimBug, SimConfig, Simulation};
 
@@ -94,5 +94,8 @@ fn injected_bugs_of_groups_are_detected() {
         let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| run_with_faults(*seed, bug))).is_err();
         let seed = (0..200).find(fails).unwrap_or_else(|| panic!("{bug:?} survived"));
         println!("{bug:?} is found by seed {seed}");
+        if bug == SimBug::Core(InjectedBug::SuccessorProposedEarly) {
+            assert!(take_violation().is_some_and(|invariant| invariant.contains("predecessor")));
+        }
     }
 }

@@ -1,13 +1,16 @@
-//! Proves that the simulation can fail: each injected bug must be detected within fewer seeds than CI runs.
+//! Proves that the simulation can fail: its checks must detect each injected bug without the help of assertions.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
-use node_core::injected_bugs::InjectedBug;
+use node_core::injected_bugs::{InjectedBug, take_violation};
+use node_core::invariants::VIOLATION_PREFIX;
 use node_sim::{SimBug, SimConfig, Simulation};
 
-/// Number of seeds within which an injected bug must be detected. CI runs 2000 seeds without one.
+/// Number of seeds within which an injected bug must be detected. Every CI run has only 500 seeds without one, and a
+/// part of `.ci/parts.toml` has more.
 const SEEDS_MAX: u64 = 1_000;
 
 fn message(panic: &(dyn std::any::Any + Send)) -> String {
@@ -44,10 +47,22 @@ fn config_exposing(bug: SimBug, mut setup: SimConfig) -> SimConfig {
     setup
 }
 
-/// Returns the first seed found to fail with the bug, and its panic message.
-fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
+/// The lowest seeds that expose a bug, each with its message.
+#[derive(Debug, Default)]
+struct Detection {
+    /// A failure of the oracle, the final checks or the consistency checker.
+    by_checks: Option<(u64, String)>,
+    /// An assertion of `node-core` that failed before that. With an injected bug, it does not stop the run.
+    by_assertion: Option<(u64, String)>,
+}
+
+/// Runs seeds in ascending order until the simulation's checks detect the bug.
+fn detect(bug: SimBug) -> Detection {
     let next = AtomicU64::new(0);
-    let found: Mutex<Option<(u64, String)>> = Mutex::new(None);
+    let (failures, violations) = (Mutex::new(BTreeMap::new()), Mutex::new(BTreeMap::new()));
+    let record = |messages: &Mutex<BTreeMap<u64, String>>, seed, message| {
+        messages.lock().expect("the mutex is not poisoned").insert(seed, message);
+    };
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -57,8 +72,10 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
             let setup = config_exposing(bug, SimConfig::random(seed));
             if let Err(panic) = catch_unwind(AssertUnwindSafe(|| Simulation::new(seed, setup).run())) {
                 next.store(SEEDS_MAX, Ordering::Relaxed);
-                let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
-                found.get_or_insert((seed, message(&*panic)));
+                record(&failures, seed, message(&*panic));
+            }
+            if let Some(violation) = take_violation() {
+                record(&violations, seed, violation);
             }
         }
     };
@@ -66,7 +83,11 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
         scope.spawn(work);
         scope.spawn(work);
     });
-    found.into_inner().unwrap_or_else(PoisonError::into_inner)
+    // Every seed below a failing one has finished, so the result does not depend on the threads' speed.
+    let [by_checks, by_assertion] = [failures, violations]
+        .map(|messages| messages.into_inner().expect("the mutex is not poisoned").pop_first());
+    let is_first = |(seed, _): &(u64, String)| by_checks.as_ref().is_none_or(|(failed, _)| seed <= failed);
+    Detection { by_assertion: by_assertion.filter(is_first), by_checks }
 }
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
@@ -105,16 +126,43 @@ const INJECTED_BUGS: [SimBug; 31] = [
     SimBug::Core(InjectedBug::LogIgnoresTransientKeys),
 ];
 
+/// The bugs that an assertion of `node-core` must stop before the simulation's checks do.
+const STOPPED_BY_ASSERTIONS: [InjectedBug; 13] = [
+    InjectedBug::RepliesBeforeWrite,
+    InjectedBug::SegmentDroppedEarly,
+    InjectedBug::SkipMustCommit,
+    InjectedBug::BaseNotLearnt,
+    InjectedBug::DecisionForgotten,
+    InjectedBug::ReadQuorumTooSmall,
+    InjectedBug::ReadersForgotten,
+    InjectedBug::FloorComparedByHeight,
+    InjectedBug::DirectCommitSkipsGap,
+    InjectedBug::DirectCommitIgnoresDependencies,
+    InjectedBug::ReceivedReportedAsApplied,
+    InjectedBug::RelayCommitsOnMinority,
+    InjectedBug::RelayReportsUnappliedCommit,
+];
+
 #[test]
 fn every_injected_bug_is_detected() {
-    let mut survived = Vec::new();
+    let (mut survived, mut stopped) = (Vec::new(), Vec::new());
     for bug in INJECTED_BUGS {
-        match find_failing_seed(bug) {
+        let Detection { by_checks, by_assertion } = detect(bug);
+        if let Some((seed, invariant)) = by_assertion {
+            println!("{bug:?} is stopped by an assertion in seed {seed}: {invariant}");
+            stopped.push(bug);
+        }
+        // Assertions still panic during a bug of the simulation itself, which says nothing about the checks.
+        match by_checks.filter(|(_, how)| !how.starts_with(VIOLATION_PREFIX)) {
             Some((seed, how)) => println!("{bug:?} is found by seed {seed}: {how}"),
             None => survived.push(bug),
         }
     }
+    println!("assertions stop {} of {} bugs before the checks do", stopped.len(), INJECTED_BUGS.len());
     assert!(survived.is_empty(), "{survived:?} survived {SEEDS_MAX} seeds");
+    let mut missed = STOPPED_BY_ASSERTIONS.to_vec();
+    missed.retain(|bug| !stopped.contains(&SimBug::Core(*bug)));
+    assert!(missed.is_empty(), "no assertion stopped {missed:?}");
 }
 
 /// Verifies that the failures come from the injected bugs and not from the raised fault rates.

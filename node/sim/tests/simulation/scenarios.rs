@@ -283,6 +283,7 @@ fn forgotten_lease_is_detected() {
     // About one seed in eight exposes the bug.
     let found = (0..10 * SEEDS).any(|seed| std::panic::catch_unwind(|| disconnect_writer(seed, 6)).is_err());
     assert!(found, "it survived");
+    assert!(injected_bugs::take_violation().is_some_and(|invariant| invariant.contains("lease")));
 }
 
 /// Half of the nodes grant the writer's lease, and the only one of them that a replica can reach restarts. It
