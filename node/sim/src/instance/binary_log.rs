@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use node_binlog::{Change, DumpStart, EventDescription, EventType, FIRST_POSITION, Origin, RowChange};
 use node_binlog_store::{BinaryLog, LogReader, LogSettings};
+use node_error_codes::ER_SOURCE_FATAL_ERROR_READING_BINLOG;
 use node_locks::runtime;
 use node_sql_types::error::SqlResult;
 use node_store_api::row_store::{StoreError, StoreTxn};
@@ -100,7 +101,9 @@ impl SimInstance {
                 sleep(runtime::random_u64() % (200 * MS));
                 let is_last = with_host(|instance, context| instance.have_clients_stopped(context));
                 match sequence_and_read(&log, &mut reader) {
-                    Err(error) if error.code == 1236 => assert_eq!(error.message, "Binary log is not open"),
+                    Err(error) if error.code == ER_SOURCE_FATAL_ERROR_READING_BINLOG => {
+                        assert_eq!(error.message, "Binary log is not open")
+                    }
                     result => with_host(move |instance, context| {
                         context.log(|| format!("instance {}: binary log: {result:?}", instance.index))
                     }),

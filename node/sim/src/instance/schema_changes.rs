@@ -3,6 +3,7 @@
 //!
 //! They take no metadata locks, like the rebuilds of an upgrade, because safety must not depend on those.
 
+use node_error_codes::ER_DUP_ENTRY;
 use node_locks::runtime;
 use node_schema_change::{
     CatalogSession, ChangePlan, ChangeSteps, RowBatches, RunningChange, TableChange, check_not_changing,
@@ -22,8 +23,6 @@ use crate::net::{MS, Micros};
 
 /// The longest time that a slow statement spends on its rows.
 const WORK_MAX: Micros = 300 * MS;
-/// The error of a statement whose rows turn out to be invalid.
-pub(super) const ER_DUP_ENTRY: u16 = 1062;
 
 pub(super) fn random_below(limit: u64) -> u64 {
     runtime::random_u64() % limit

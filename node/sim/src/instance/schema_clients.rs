@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use node_binlog_store::is_logging;
 use node_coordination::table_locks::MetadataLockSet;
 use node_engine::EngineStore;
+use node_error_codes::{
+    ER_DUP_ENTRY, ER_GET_ERRNO, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE,
+    ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_TIMEOUT, ER_TABLE_DEF_CHANGED,
+};
 use node_locks::runtime;
 use node_schema_change::{
     BatchLimits, CatalogSession, RollbackOutcome, SessionLocks, check_definition_at_commit,
@@ -17,7 +21,7 @@ use node_tables::definition::TableState;
 use node_tables::encoding::{decode_row, encode_row};
 
 use super::binary_log::awaits_log;
-use super::schema_changes::{ER_DUP_ENTRY, SchemaStatement, random_below};
+use super::schema_changes::{SchemaStatement, random_below};
 use super::schema_tables::{
     LOSS, ROWS, TABLES, check_table_in_snapshot, insert_row, primary_key, reference_key, stored_form,
     table_name,
@@ -37,9 +41,17 @@ const POLL_INTERVAL: Micros = 60 * MS;
 /// The longest time for which a reader keeps its snapshot before it reads.
 const SNAPSHOT_AGE_MAX: Micros = 400 * MS;
 const PREEMPTION_MAX: Micros = 60 * MS;
-const ER_NO_SUCH_TABLE: u16 = 1146;
 /// The errors that outages, conflicts and other schema changes may cause.
-const EXPECTED_ERRORS: [u16; 8] = [1030, ER_DUP_ENTRY, ER_NO_SUCH_TABLE, 1205, 1213, 1290, 1412, 3024];
+const EXPECTED_ERRORS: [u16; 8] = [
+    ER_GET_ERRNO,
+    ER_DUP_ENTRY,
+    ER_NO_SUCH_TABLE,
+    ER_LOCK_WAIT_TIMEOUT,
+    ER_LOCK_DEADLOCK,
+    ER_OPTION_PREVENTS_STATEMENT,
+    ER_TABLE_DEF_CHANGED,
+    ER_QUERY_TIMEOUT,
+];
 
 struct SchemaClient {
     store: EngineStore,
