@@ -8,7 +8,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from servers import NODE, Borealis, MySql, mysql_home
+from servers import Borealis, MySql, mysql_home
 from suites import Outcome, Tools, heard, outcome, said_by
 
 CASES = Path(__file__).parent / "cases"
@@ -33,9 +33,7 @@ def cases(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
     login_words = (str(login.port), login.user, login.password)
     said = {"questions": said_by([tools.python, CASES / "questions.py", *login_words])}
     tools.install("sqlalchemy==2.0.59")
-    failover: list[str | Path] = []
-    if isinstance(server, Borealis):
-        failover = [NODE, "playground", "failover", "--data-dir", server.directory]
+    failover = server.playground.command_line("failover") if isinstance(server, Borealis) else []
     said["failover"] = said_by([tools.python, CASES.parent / "programs/pool_and_transfers.py", *login_words, *failover])
     client = ["mysql", "-h127.0.0.1", f"-P{login.port}", f"-u{login.user}", "--force", "--unbuffered", "--table"]
     client += ["--comments", "--default-character-set=utf8mb4"]

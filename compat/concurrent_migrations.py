@@ -3,7 +3,6 @@
 Every migration inserts its version into a table without a unique key, so a migration that ran twice leaves two rows.
 """
 
-import json
 import os
 import shutil
 import subprocess
@@ -15,7 +14,7 @@ from pathlib import Path
 
 from applications import MAVEN, PROGRAMS, java, once
 from report import Report
-from servers import NODE, Login, example_manifest, run
+from servers import Borealis, Login, run
 from suites import Command, Tools
 
 TITLE = "concurrent migrations: Flyway and golang-migrate, each from three processes on three writers"
@@ -120,16 +119,11 @@ def judge(tools: Tools) -> Report:
         MigrationTool("golang-migrate", "golang", [place / "migrate"], "{}_step.up.sql", go_version),
     ]
     with tempfile.TemporaryDirectory(prefix="borealis-compat.") as directory:
-        data = ("--data-dir", f"{directory}/data")
-        with example_manifest("multi-master") as manifest:
-            run(NODE, "playground", "up", "-f", manifest, *data, "--port", "0", "--detach")
+        cluster = Borealis(Path(directory, "data"), "multi-master")
         try:
-            status = json.loads(run(NODE, "playground", "status", *data, "-o", "json"))
-            user, password = status["credentials"]["user"], status["credentials"]["password"]
-            writers = [Login(instance["port"], user, password) for instance in status["instances"]]
             for tool in migration_tools:
-                check_tool(tool, writers, Path(directory, tool.database))
+                check_tool(tool, cluster.writers, Path(directory, tool.database))
         finally:
-            run(NODE, "playground", "down", *data)
+            cluster.stop()
     total = len(migration_tools) * len(VERSIONS)
     return Report(f"| {TITLE} | {total} of {total} migrations applied once | 100.0 % |", total)

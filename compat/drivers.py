@@ -1,6 +1,5 @@
 """AWS's advanced drivers on a cluster whose writers fail, in a network of their own with the names of the playground's endpoints."""
 
-import json
 import shutil
 import subprocess
 import tempfile
@@ -9,11 +8,11 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from queue import Empty, Queue
-from typing import Any, TextIO
+from typing import TextIO
 
 from applications import java
 from report import Difference, Report, percent
-from servers import NODE, example_manifest, run
+from servers import Borealis, run
 from suites import Command, Tools
 
 DOMAIN = "borealis.test"
@@ -43,10 +42,8 @@ class Cluster:
     """A playground whose endpoints have names."""
 
     def __init__(self, directory: Path) -> None:
-        self.directory = directory
-        with example_manifest("single-master") as manifest:
-            self.play("up", "-f", manifest, "--port", "3306", "--domain", DOMAIN, "--detach")
-        status = self.status()
+        self.playground = Borealis(directory, domain=DOMAIN).playground
+        status = self.playground.status()
         hosts = directory.parent / "hosts"
         names = [f"{one['address']} {one['name']}\n" for one in status["hosts"]]
         hosts.write_text("".join(["127.0.0.1 localhost\n", *names]))
@@ -57,20 +54,13 @@ class Cluster:
         access = (login["user"], login["password"], login["database"])
         self.arguments: Command = [status["hosts"][0]["name"], "3306", *access, authority, DOMAIN]
 
-    def play(self, *order: str | Path) -> str:
-        return run(NODE, "playground", *order, "--data-dir", self.directory)
-
-    def status(self) -> dict[str, Any]:
-        status: dict[str, Any] = json.loads(self.play("status", "-o", "json"))
-        return status
-
     def writer(self) -> str:
-        [writer] = [one["name"] for one in self.status()["instances"] if one["role"] == "writer"]
+        [writer] = [one["name"] for one in self.playground.status()["instances"] if one["role"] == "writer"]
         return str(writer)
 
     def whole(self) -> None:
         """Waits until everybody serves."""
-        while any(one["state"] != "ready" for one in self.status()["instances"]):
+        while any(one["state"] != "ready" for one in self.playground.status()["instances"]):
             time.sleep(0.2)
 
 
@@ -116,9 +106,9 @@ def play(driver: Driver, cluster: Cluster, log: TextIO) -> Iterator[tuple[str, l
         raise SystemExit(f"it reads and writes at the wrong places: {said}")
     for fault, remedy in FAULTS.items():
         writer = cluster.writer()
-        cluster.play(fault, writer)
+        cluster.playground.run(fault, writer)
         said = driver.until("writer")
-        cluster.play(remedy, writer)
+        cluster.playground.run(remedy, writer)
         cluster.whole()
         said += driver.rest()
         log.write(f"{fault}: {said}\n")
@@ -160,7 +150,7 @@ def judge(tools: Tools, log: Path) -> Report:
                     for fault, exceptions, written in faults
                 ]
     finally:
-        cluster.play("down")
+        cluster.playground.down()
         shutil.rmtree(directory, ignore_errors=True)
     good = len(rows) - len(differences)
     notes = [*TABLE, *rows, "", RESET, "", FROZEN]

@@ -1,23 +1,24 @@
-"""A MySQL and a Borealis cluster of their own, stopped by whoever began them."""
+"""The one launcher of MySQL for Python, and the Borealis cluster that is compared with it. The caller stops both."""
 
 import ctypes
-import json
 import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e/launcher"))
+from playground import Playground
 
 ROOT = Path(__file__).parent.parent
 # Downloads, logs and reports.
 KEPT = ROOT / "target/compat"
-NODE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/borealis-node"
 # The release that is installed for each version of MySQL.
 MYSQL_RELEASES = {"8.0": "8.0.33", "8.4": "8.4.2"}
 
@@ -43,15 +44,14 @@ def run(*command: str | Path, cwd: Path | None = None, env: Mapping[str, str] | 
     return done.stdout
 
 
-@contextmanager
 def example_manifest(
     name: str,
     parameters: Mapping[str, str] | None = None,
     *,
     is_small: bool = False,
     version: str | None = None,
-) -> Iterator[Path]:
-    """Yields a copy of an example manifest without the archive, which the comparisons do not use."""
+) -> str:
+    """Returns an example manifest without the archive, which the comparisons do not use."""
     lines = (ROOT / f"examples/{name}.yaml").read_text().splitlines(keepends=True)
     if is_small:
         # The result of a statement does not depend on replicas, and every node costs CPU time.
@@ -63,10 +63,7 @@ def example_manifest(
         lines += [] if "  parameters:\n" in lines else ["  parameters:\n"]
         start = lines.index("  parameters:\n") + 1
         lines[start:start] = [f'    {name}: "{value}"\n' for name, value in parameters.items()]
-    with tempfile.TemporaryDirectory() as directory:
-        path = Path(directory) / f"{name}.yaml"
-        path.write_text("".join(line for line in lines if not line.startswith("  backtrackWindow:")))
-        yield path
+    return "".join(line for line in lines if not line.startswith("  backtrackWindow:"))
 
 
 def apart() -> None:
@@ -193,41 +190,25 @@ class Borealis:
         *,
         is_small: bool = False,
         version: str | None = None,
+        domain: str | None = None,
     ) -> None:
-        self.directory = directory
-        with example_manifest(mode, parameters, is_small=is_small, version=version) as manifest:
-            run(
-                NODE,
-                "playground",
-                "up",
-                "-f",
-                manifest,
-                "--data-dir",
-                directory,
-                "--port",
-                "0",
-                "--detach",
-                "--wait",
-                "300",
-            )
-        status = self.status()
+        """With a domain, the endpoints have names and share port 3306, so the process must be `apart`."""
+        self.playground = Playground(directory)
+        manifest = example_manifest(mode, parameters, is_small=is_small, version=version)
+        names, port = (["--domain", domain], 3306) if domain else ([], 0)
+        self.playground.up("--wait", "300", *names, manifest=manifest, port=port)
+        status = self.playground.status()
         account = status["credentials"]["user"], status["credentials"]["password"]
         writers = [status["cluster"]] if mode == "single-master" else status["instances"]
         self.writers = [Login(writer["port"], *account) for writer in writers]
         self.login = self.writers[0]
         self.reader = Login(status["reader"]["port"], *account) if mode == "single-master" else self.login
 
-    def playground(self, *arguments: str) -> str:
-        return run(NODE, "playground", *arguments, "--data-dir", self.directory)
-
-    def status(self) -> Any:
-        return json.loads(self.playground("status", "-o", "json"))
-
     def revive(self) -> None:
         """The playground does that."""
 
     def stop(self) -> None:
-        self.playground("down")
+        self.playground.down()
 
 
 @contextmanager

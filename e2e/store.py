@@ -9,13 +9,18 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parent / "launcher"))
+from playground import Playground, PlaygroundError
 
 BUCKET, STORE = "backups", "http://127.0.0.1:8333"
 KEYS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
@@ -91,27 +96,20 @@ class Store:
 
 
 class Cluster:
-    """A playground in a directory."""
+    """A playground that has the store's keys."""
 
-    def __init__(self, data: Path, manifest: Path, *more: str) -> None:
-        self.data = data
-        self.said = self.play("up", "-f", str(manifest), "--port", "0", "--detach", *more)
+    def __init__(self, data: Path, *options: str) -> None:
+        self.playground = Playground(data, environment=os.environ | KEYS)
+        self.said = self.playground.up(*options, manifest=MANIFEST)
 
-    def play(self, *words: str, keys: dict[str, str] = KEYS) -> str:
-        command = ["borealis-node", "playground", *words, "--data-dir", str(self.data)]
-        done = subprocess.run(command, check=False, capture_output=True, text=True, env=os.environ | keys)
-        if done.returncode:
-            raise RuntimeError(done.stderr)
-        return done.stdout
-
-    def status(self) -> Any:
-        return json.loads(self.play("status", "-o", "json"))
+    def with_keys(self, keys: dict[str, str]) -> Playground:
+        return replace(self.playground, environment=os.environ | keys)
 
     def stored(self) -> Any:
-        return self.status()["archive"].get("store") or {}
+        return self.playground.status()["archive"].get("store") or {}
 
     def client(self) -> list[str]:
-        status = self.status()
+        status = self.playground.status()
         address, login = status["cluster"], status["credentials"]
         place = ["-h", address["host"], "-P", str(address["port"]), "-u", login["user"], f"-p{login['password']}"]
         return ["mysql", *place, "-N", "-B", "--unbuffered", login["database"]]
@@ -121,11 +119,11 @@ class Cluster:
 
     def lose_everything(self) -> None:
         """The machine is gone, with its disks."""
-        pids = [int(path.read_text()) for path in (self.data / "run").glob("*.pid")]
+        pids = [int(path.read_text()) for path in (self.playground.directory / "run").glob("*.pid")]
         supervisor = int(Path(f"/proc/{pids[0]}/stat").read_text().rsplit(")", 1)[1].split()[1])
         os.kill(supervisor, signal.SIGKILL)
         until("all processes have gone with it", 10, lambda: not any(Path(f"/proc/{pid}/exe").exists() for pid in pids))
-        shutil.rmtree(self.data)
+        shutil.rmtree(self.playground.directory)
 
 
 class Application(threading.Thread):
@@ -176,9 +174,7 @@ class Application(threading.Thread):
 
 
 def play(work: Path, store: Store) -> None:
-    manifest = work / "shop.yaml"
-    manifest.write_text(MANIFEST)
-    cluster = Cluster(work / "first", manifest)
+    cluster = Cluster(work / "first")
     cluster.ask(f"CREATE TABLE large (body LONGBLOB); INSERT INTO large VALUES (REPEAT('x', {LARGE_BYTES}))")
     application = Application(cluster)
 
@@ -188,7 +184,7 @@ def play(work: Path, store: Store) -> None:
     early = time.time()
     until("a moment is in the store", 60, lambda: reaches(early))
     before = len(application.rows)
-    cluster.play("snapshot", "monday")
+    cluster.playground.run("snapshot", "monday")
     after = len(application.rows) + 1
     store.stop()
     away = time.time()
@@ -200,21 +196,21 @@ def play(work: Path, store: Store) -> None:
     expect(store.largest_object_bytes() > LARGE_BYTES, "no object needed a multipart upload")
     profiles = work / "credentials"
     profiles.write_text("[backup]\n" + "".join(f"{name.lower()} = {value}\n" for name, value in KEYS.items()))
-    verified = cluster.play("verify", keys={"AWS_SHARED_CREDENTIALS_FILE": str(profiles), "AWS_PROFILE": "backup"})
+    verified = cluster.with_keys({"AWS_SHARED_CREDENTIALS_FILE": str(profiles), "AWS_PROFILE": "backup"}).run("verify")
     print(verified, end="", flush=True)
     expect(f"ok     store s3://{BUCKET}/tests/one/shop: restored" in verified, "the store was not verified")
     application.end()
     cluster.lose_everything()
 
     begun = time.monotonic()
-    second = Cluster(work / "second", manifest, "--from-store")
+    second = Cluster(work / "second", "--from-store")
     expect(application.judge(second) > late, "the last moment there is older than that")
     expect(second.ask("SELECT LENGTH(body) FROM large") == [str(LARGE_BYTES)], "the large value was not restored")
     print(f"a new cluster after {time.monotonic() - begun:.1f} s", flush=True)
     then = datetime.fromtimestamp((early + away) / 2).astimezone().isoformat()
-    third = Cluster(work / "third", manifest, "--from-store", "--drill", "--at", then)
+    third = Cluster(work / "third", "--from-store", "--drill", "--at", then)
     expect(abs(application.judge(third) - (early + away) / 2) < ANSWERED, "it is another moment")
-    fourth = Cluster(work / "fourth", manifest, "--from-store", "--snapshot", "monday")
+    fourth = Cluster(work / "fourth", "--from-store", "--snapshot", "monday")
     (count,) = fourth.ask("SELECT COUNT(*) FROM orders")
     expect(before <= int(count) <= after, f"{count} rows are in the snapshot, not {before} to {after}")
     print(f"{count} rows in the snapshot, made between the {before}th and the {after}th", flush=True)
@@ -223,28 +219,28 @@ def play(work: Path, store: Store) -> None:
         (dict.fromkeys(KEYS, ""), "no credentials for the object store"),
     ]:
         try:
-            cluster.play("up", "-f", str(manifest), "--from-store", "--port", "0", keys=wrong)
-        except RuntimeError as error:
+            cluster.with_keys(wrong).up("--from-store", manifest=MANIFEST)
+        except PlaygroundError as error:
             expect(expected in str(error), str(error))
         else:
             raise AssertionError("it begins with wrong keys")
     # Nobody mixes two clusters: the first one was there a moment ago.
     until("the new one waits for its turn", 30, lambda: "another cluster" in (second.stored().get("trouble") or ""))
-    fourth.play("down")
-    second.play("down", "--keep-data")
-    second = Cluster(work / "second", manifest, "--take-over-store")
+    fourth.playground.down()
+    second.playground.down("--keep-data")
+    second = Cluster(work / "second", "--take-over-store")
     second.ask("INSERT INTO orders VALUES (-1, 'after the recovery')")
     written = time.time() * 1000
     until("its backups resume", 60, lambda: (second.stored().get("latest_restorable_time") or 0) > written)
     expect("restore drill" in (third.stored().get("trouble") or ""), "the drill does not say what it is")
-    second.play("down")
-    third.play("down")
-    third = Cluster(work / "third", manifest, "--from-store", "--drill")
+    second.playground.down()
+    third.playground.down()
+    third = Cluster(work / "third", "--from-store", "--drill")
     expect(third.ask("SELECT COUNT(*) FROM orders WHERE id = -1") == ["1"], "the recovered cluster was not backed up")
-    third.play("down")
-    fourth = Cluster(work / "fourth", manifest, "--from-store", "--drill", "--at", then)
+    third.playground.down()
+    fourth = Cluster(work / "fourth", "--from-store", "--drill", "--at", then)
     expect(abs(application.judge(fourth) - (early + away) / 2) < ANSWERED, "the earlier history is hidden")
-    fourth.play("down")
+    fourth.playground.down()
 
 
 def main() -> None:
@@ -254,9 +250,7 @@ def main() -> None:
         play(work, store)
     finally:
         for data in ("first", "second", "third", "fourth"):
-            subprocess.run(
-                ["borealis-node", "playground", "down", "--data-dir", work / data], check=False, capture_output=True
-            )
+            Playground(work / data).clean_up()
         store.process.terminate()
         store.process.wait()
         shutil.rmtree(work)

@@ -65,17 +65,20 @@ def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: 
             return len(query(source, dumps)) >= len(readers)
 
         def wait_for_readers_and_writes() -> None:
-            wait_until(lambda: all(one["state"] == "ready" for one in cluster.status()["instances"]), "the instances")
+            wait_until(
+                lambda: all(one["state"] == "ready" for one in cluster.playground.status()["instances"]),
+                "the instances",
+            )
             goal = workload.completed + 150
             wait_until(lambda: workload.completed >= goal, "the workload")
             wait_until(are_all_connected, "all readers to connect", 90)
 
         for number in range(kills):
             wait_for_readers_and_writes()
-            writers = [one["name"] for one in cluster.status()["instances"] if one["role"] == "writer"]
+            writers = [one["name"] for one in cluster.playground.status()["instances"] if one["role"] == "writer"]
             proxy.target = cluster.writers[(number + 1) % len(writers)].port
             for command in ("kill", "start"):
-                cluster.playground(command, writers[number % len(writers)])
+                cluster.playground.run(command, writers[number % len(writers)])
         wait_for_readers_and_writes()
         workload.stop()
         require_equal(workload.unexpected, {}, "errors of the workload")

@@ -389,9 +389,11 @@ def follow_through_faults(mysql: MySql, targets: list[Target], kills: int, seed:
             wait_until(lambda goal=goal: workload.completed >= goal, "the workload")  # type: ignore[misc]
             for target in targets:
                 target.require_error(0, "under faults")
-                [writer] = [one["name"] for one in target.cluster.status()["instances"] if one["role"] == "writer"]
-                target.cluster.playground("kill", writer)
-                target.cluster.playground("start", writer)
+                [writer] = [
+                    one["name"] for one in target.cluster.playground.status()["instances"] if one["role"] == "writer"
+                ]
+                target.cluster.playground.run("kill", writer)
+                target.cluster.playground.run("start", writer)
             if number % 4 == 1:
                 restarts += 1
                 (mysql.process.kill if restarts % 2 else mysql.process.terminate)()

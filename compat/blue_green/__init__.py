@@ -19,7 +19,7 @@ from pathlib import Path
 import pymysql
 from applications import MAVEN, once, python
 from binary_log.readers import query, require_equal, wait_until
-from servers import KEPT, NODE, ROOT, Borealis, example_manifest
+from servers import KEPT, ROOT, Borealis
 from servers import run as run_command
 
 HERE, PLACE = Path(__file__).parent, KEPT / "blue-green"
@@ -117,13 +117,13 @@ def follow_by_gtids() -> None:
         cleanup.callback((before := start_debezium(Path(name), *address)).stop)
         before.wait_for(before.changes, "the snapshot")
         write(2)
-        cluster.playground("blue-green", "create")
+        cluster.playground.run("blue-green", "create")
         write(3)
         before.wait_for(lambda: len(before.changes()) == 3, "the stream")
         before.process.terminate()
         before.process.wait()
         write(4)
-        cluster.playground("blue-green", "switchover")
+        cluster.playground.run("blue-green", "switchover")
         write(5)
         cleanup.callback((after := start_debezium(Path(name), *address)).stop)
         after.wait_for(lambda: ("any", 5) in after.changes(), "the changes on green")
@@ -137,13 +137,7 @@ def run() -> str:
     follow_by_gtids()
     with tempfile.TemporaryDirectory() as name, ExitStack() as cleanup:
         directory, data = Path(name), Path(name, "data")
-
-        def playground(*arguments: str | Path) -> str:
-            return run_command(NODE, "playground", "--data-dir", data, *arguments)
-
-        with example_manifest("single-master", {"binlog_format": "ROW"}) as manifest:
-            playground("up", "-f", manifest, "--port", "3306", "--domain", DOMAIN, "--detach")
-        cleanup.callback(playground, "down")
+        cleanup.callback((cluster := Borealis(data, parameters={"binlog_format": "ROW"}, domain=DOMAIN)).stop)
         run_command("mount", "--bind", data / "hosts", "/etc/hosts")
         authority, os.environ["MYSQL_PWD"] = data / "tls/ca.crt", (data / "password").read_text().strip()
         store = ("-keystore", f"{authority}.p12", "-storepass", "changeit")
@@ -157,13 +151,13 @@ def run() -> str:
         before = start_debezium(directory)
         for program in (*drivers, before):
             cleanup.callback(program.stop)
-        playground("blue-green", "create")
+        cluster.playground.run("blue-green", "create")
         for driver in drivers:
             driver.wait_for_log("TARGET.{0,20} Status changed to: .{0,20}CREATED")
             driver.wait_for_writes()
         before.wait_for(lambda: any('"op":"c"' in line for _, line in list(before.lines)), "the stream")
 
-        position = re.search(r"file (\S+) and position (\d+)", playground("blue-green", "switchover"))
+        position = re.search(r"file (\S+) and position (\d+)", cluster.playground.run("blue-green", "switchover"))
         if not position:
             raise SystemExit("the switchover has not published a position")
         for driver in drivers:

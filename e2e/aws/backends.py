@@ -9,34 +9,41 @@ import os
 import re
 import socket
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pymysql
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
+from playground import Playground
+
+TIMEOUT_SECONDS = 120
+
 
 def run(*command: str) -> str:
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=120).stdout
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT_SECONDS).stdout
 
 
-class Playground:
+class PlaygroundBackend:
     name = "playground"
     api_port = 4566
     access_key = ("test", "test")
 
-    def command(self, *arguments: str) -> str:
-        return run("borealis-node", "playground", *arguments)
+    @property
+    def playground(self) -> Playground:
+        return Playground(Path(os.environ["BOREALIS_PLAYGROUND_DIR"]), timeout_seconds=TIMEOUT_SECONDS)
 
     def start(self, *options: str) -> None:
         self.options = options
-        self.command("up", "--aws", str(self.api_port), "--detach", *options)
+        self.playground.up("--aws", str(self.api_port), *options, port=None)
 
     def stop(self) -> None:
-        self.command("down")
+        self.playground.down()
 
     def restart_api(self) -> None:
-        self.command("down", "--keep-data")
+        self.playground.down("--keep-data")
         self.start(*self.options)
 
     def connect(self, host: str, port: int, **options: object) -> pymysql.Connection:
@@ -45,13 +52,13 @@ class Playground:
     def control(self, request: object) -> dict:
         """Sends a control request to the first cluster."""
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.connect(str(Path(os.environ["BOREALIS_PLAYGROUND_DIR"], "control.sock")))
+            connection.connect(str(self.playground.directory / "control.sock"))
             connection.sendall(json.dumps(request).encode() + b"\n")
             return json.loads(connection.makefile().readline())
 
     def spec(self) -> dict:
         """Returns the spec of the cluster `shop`."""
-        return json.loads(Path(os.environ["BOREALIS_PLAYGROUND_DIR"], "playground.json").read_text())["spec"]
+        return json.loads((self.playground.directory / "playground.json").read_text())["spec"]
 
     def set_idle_time(self, after: str) -> None:
         """Makes `shop` pause sooner than the RDS API allows."""
@@ -59,10 +66,10 @@ class Playground:
 
     def leftovers(self) -> list[str]:
         """Returns the storage of clusters that still exists."""
-        return [str(path) for path in Path(os.environ["BOREALIS_PLAYGROUND_DIR"]).rglob("*-storage-0")]
+        return [str(path) for path in self.playground.directory.rglob("*-storage-0")]
 
 
-class Kubernetes:
+class KubernetesBackend:
     name = "kubernetes"
 
     def __init__(self, api_namespace: str, namespace: str) -> None:
@@ -137,4 +144,6 @@ class Kubernetes:
 
 
 API_NAMESPACE = os.environ.get("BOREALIS_API_NAMESPACE")
-BACKEND = Kubernetes(API_NAMESPACE, os.environ["BOREALIS_CLUSTER_NAMESPACE"]) if API_NAMESPACE else Playground()
+BACKEND = (
+    KubernetesBackend(API_NAMESPACE, os.environ["BOREALIS_CLUSTER_NAMESPACE"]) if API_NAMESPACE else PlaygroundBackend()
+)

@@ -364,20 +364,20 @@ def test_protection_and_instances_prevent_the_deletion() -> None:
 @only_playground
 def test_playground_keeps_a_cluster_whose_final_snapshot_fails() -> None:
     def can_take_snapshot() -> bool:
-        return subprocess.run(["borealis-node", "playground", "snapshot"], check=False).returncode == 0
+        return subprocess.run(BACKEND.playground.command_line("snapshot"), check=False).returncode == 0
 
     delete_instances("shop")
-    BACKEND.command("snapshot", "older")
+    BACKEND.playground.run("snapshot", "older")
     with pytest.raises(ClientError, match="choose another name"):
         RDS.delete_db_cluster(**SHOP, FinalDBSnapshotIdentifier="older")
     nodes = [f"shop-storage-{number}" for number in range(6)]
     for node in nodes:
-        BACKEND.command("stop", node)
+        BACKEND.playground.run("stop", node)
     RDS.delete_db_cluster(**SHOP, FinalDBSnapshotIdentifier="last")
     until(lambda: snapshots() == {"last": "failed"} and cluster()["Status"] == "available")
     RDS.delete_db_cluster_snapshot(DBClusterSnapshotIdentifier="last")
     for node in nodes:
-        BACKEND.command("start", node)
+        BACKEND.playground.run("start", node)
     until(can_take_snapshot)
 
 

@@ -12,17 +12,19 @@ import os
 import runpy
 import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 from typing import Any
 
 import sqlalchemy
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
+from playground import temporary_playground
+
 HERE = Path(__file__).resolve().parent
 EXAMPLES = HERE.parents[1] / "examples"
 TARGET = Path(sys.argv[1]).resolve()
-PLAYGROUND = [str(TARGET / (os.environ.get("PROFILE") or "debug") / "borealis-node"), "playground"]
+NODE = TARGET / (os.environ.get("PROFILE") or "debug") / "borealis-node"
 PROGRAMS = {
     "shop": [sys.executable, "shop.py"],
     "bank": [str(TARGET / "buggy/bank")],
@@ -87,7 +89,7 @@ def has_expected_outcome(result: dict[str, Any]) -> bool:
 def check_verdict(title: str, arguments: list[str], scenario: str, problem: str) -> bool:
     began = time.monotonic()
     run = subprocess.run(
-        [*PLAYGROUND, "test", *arguments],
+        [NODE, "playground", "test", *arguments],
         cwd=HERE,
         capture_output=True,
         text=True,
@@ -125,17 +127,10 @@ def survives(admin: sqlalchemy.Connection, service: dict[str, Any], rule: str) -
 
 def check_rules(mode: str) -> bool:
     """Runs the checkout example. In multi-master mode, the rule is set on another writer than the service uses."""
-    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as cleanup:
-
-        def playground(*words: str, script: str = "") -> str:
-            return subprocess.check_output(
-                [*PLAYGROUND, *words, "--data-dir", directory], input=script, text=True, stderr=subprocess.DEVNULL
-            )
-
-        cleanup.callback(playground, "down")
-        playground("up", "--detach", "--port", "0", "-f", str(EXAMPLES / f"{mode}.yaml"))
-        playground("connect", script=(EXAMPLES / "checkout/schema.sql").read_text())
-        status = json.loads(playground("status", "-o", "json"))
+    manifest = (EXAMPLES / f"{mode}.yaml").read_text()
+    with temporary_playground(manifest=manifest, node=NODE) as playground, contextlib.ExitStack() as cleanup:
+        playground.run("connect", stdin=(EXAMPLES / "checkout/schema.sql").read_text())
+        status = playground.status()
         endpoints = (
             [status[name] for name in ("cluster", "cluster", "reader")] if status["cluster"] else status["instances"]
         )

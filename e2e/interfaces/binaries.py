@@ -6,6 +6,7 @@ import os
 import re
 import socket
 import subprocess
+import sys
 import time
 import urllib.error
 import urllib.request
@@ -16,10 +17,15 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
+from playground import Playground
+
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug"
 PROGRAMS = ("borealis-node", "kubectl-aurora", "borealis-operator")
 TIMEOUT_SECONDS = 60
+# Other variables would show up in the help.
+ENVIRONMENT = {"PATH": os.environ["PATH"], "COLUMNS": "100"}
 MANIFEST = """
 apiVersion: borealis.dev/v1alpha1
 kind: AuroraCluster
@@ -30,12 +36,12 @@ HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def run(command: list[str], directory: Path) -> subprocess.CompletedProcess[str]:
-    """Runs one of PROGRAMS without the environment variables that would show up in its help."""
+    """Runs one of PROGRAMS."""
     binary = "borealis-operator" if command[0] == "kubectl-aurora" else command[0]
     return subprocess.run(
         command,
         executable=directory / binary,
-        env={"PATH": os.environ["PATH"], "COLUMNS": "100"},
+        env=ENVIRONMENT,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -96,17 +102,12 @@ def get(port: int, path: str, credentials: str = "") -> str:
 
 
 @contextmanager
-def playground(directory: Path, manifest_text: str = MANIFEST) -> Iterator[dict[str, Any]]:
-    """Runs a cluster on free ports, by default a small one, and yields its status."""
+def sample_cluster(directory: Path) -> Iterator[dict[str, Any]]:
+    """Runs a small cluster, and yields its status."""
     with TemporaryDirectory() as work:
-        manifest = Path(work, "cluster.yaml")
-        manifest.write_text(manifest_text)
-        command = ["borealis-node", "playground", "--data-dir", f"{work}/data"]
-        try:
-            output([*command, "up", "-f", str(manifest), "--port", "0", "--detach"], directory)
-            yield json.loads(output([*command, "status", "-o", "json"], directory))
-        finally:
-            run([*command, "down", "--yes"], directory)
+        playground = Playground(Path(work, "data"), directory / "borealis-node", ENVIRONMENT, TIMEOUT_SECONDS)
+        with playground.running(manifest=MANIFEST):
+            yield playground.status()
 
 
 def node_ports(status: dict[str, Any]) -> dict[str, int]:

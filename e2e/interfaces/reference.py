@@ -94,7 +94,7 @@ def helm_page() -> Iterator[str]:
 
 
 def metrics_page() -> Iterator[str]:
-    with binaries.playground(BUILT) as status:
+    with binaries.sample_cluster(BUILT) as status:
         by_role = {role: binaries.node_metrics(role, port) for role, port in binaries.node_ports(status).items()}
     sections = {
         "Instances": by_role["writer"] | by_role["replica"],

@@ -74,7 +74,7 @@ def running_cluster(directory: Path, released: set[str]) -> set[str]:
     metrics = binaries.parse_metrics(binaries.operator_metrics(directory))
     offered = {f"metric operator {metric.name} {metric.kind}" for metric in metrics}
     expected = {line for line in released if line.startswith("json ")}
-    with binaries.playground(directory) as status:
+    with binaries.sample_cluster(directory) as status:
         deadline = time.monotonic() + binaries.TIMEOUT_SECONDS
         while True:
             offered.update(responses(status))

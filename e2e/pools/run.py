@@ -5,20 +5,20 @@ A plain pool goes on writing to the old writer after the endpoint has moved, and
 Aurora; one that has been taught to leave writes again. AWS's own drivers ask the cluster who writes, and never see that error. Whatever is not installed is left out, and said. `run.py python go` has only those two.
 """
 
-import json
 import os
 import shutil
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
+from playground import Playground, temporary_playground
+
 HERE = Path(__file__).resolve().parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "target"))
-NODE = TARGET / "debug/borealis-node"
 TOOLS = TARGET / "pools"
 PYTHON = ["pymysql==1.2.4", "cryptography==46.0.3", "sqlalchemy==2.1.10"]
 AWS_PYTHON = ["aws-advanced-python-wrapper==3.1.0", "mysql-connector-python==9.4.0"]
@@ -28,6 +28,12 @@ ALONE = "BOREALIS_POOLS_ALONE"
 STALE = int(os.environ.get("STALE", "5"))  # seconds for which the endpoint leads to the old writer
 PATIENCE = 40
 READ_ONLY = "1290"
+MANIFEST = f"""
+apiVersion: borealis.dev/v1alpha1
+kind: AuroraCluster
+metadata: {{name: shop}}
+spec: {{instances: 2, storage: {{nodes: 3}}, realism: {{staleEndpointSeconds: {STALE}}}}}
+"""
 
 
 def run(*command: str | Path, cwd: Path = TOOLS) -> str:
@@ -104,29 +110,16 @@ def until(condition: str, true: Callable[[], bool]) -> None:
         time.sleep(0.05)
 
 
-class Cluster:
-    def __init__(self, directory: Path) -> None:
-        self.directory = directory
-        manifest = directory.with_suffix(".yaml")
-        manifest.write_text(
-            "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {name: shop}\n"
-            f"spec: {{instances: 2, storage: {{nodes: 3}}, realism: {{staleEndpointSeconds: {STALE}}}}}\n"
-        )
-        names = ["--domain", DOMAIN] if ALONE in os.environ else ["--port", "0"]
-        self.play("up", "-f", manifest, *names, "--detach")
-
-    def play(self, *order: str | Path) -> str:
-        return run(NODE, "playground", *order, "--data-dir", self.directory)
-
-    def access(self) -> list[str]:
-        status = json.loads(self.play("status", "-o", "json"))
-        login, cluster = status["credentials"], status["cluster"]
-        names = {one["address"]: one["name"] for one in status.get("hosts", [])}
-        if names:
-            lines = [f"{address} {name}" for address, name in names.items()]
-            Path(os.environ[ALONE]).write_text("\n".join(["127.0.0.1 localhost", *lines, ""]))
-        host = names.get(cluster["host"], cluster["host"])
-        return [host, str(cluster["port"]), login["user"], login["password"], login["database"]]
+def publish_endpoint(playground: Playground) -> list[str]:
+    """Writes the cluster's names, if it has any, to the hosts file. Returns the arguments with which a pool connects."""
+    status = playground.status()
+    login, cluster = status["credentials"], status["cluster"]
+    names = {one["address"]: one["name"] for one in status.get("hosts", [])}
+    if names:
+        lines = [f"{address} {name}" for address, name in names.items()]
+        Path(os.environ[ALONE]).write_text("\n".join(["127.0.0.1 localhost", *lines, ""]))
+    host = names.get(cluster["host"], cluster["host"])
+    return [host, str(cluster["port"]), login["user"], login["password"], login["database"]]
 
 
 def judge(name: str, manner: str, pool: Pool, asked: float, moved: float) -> bool:
@@ -146,15 +139,15 @@ def judge(name: str, manner: str, pool: Pool, asked: float, moved: float) -> boo
     return taken > 0 and after[-1] == "ok"
 
 
-def observe(cluster: Cluster, programs: dict[tuple[str, str], list[str]]) -> bool:
-    access = cluster.access()
+def observe(playground: Playground, programs: dict[tuple[str, str], list[str]]) -> bool:
+    access = publish_endpoint(playground)
     table = [str(TOOLS / "python/bin/python"), "-c", TABLE, *access]
     subprocess.run(table, check=True)
     pools = {(name, manner): Pool([*program, *access, manner]) for (name, manner), program in programs.items()}
     try:
         until("every pool writes", lambda: all("ok" in pool.since(0) for pool in pools.values()))
         asked = time.monotonic()
-        cluster.play("failover")
+        playground.run("failover")
         # Those that have been taught find the new writer as soon as the endpoint leads there.
         taught = [pool for (_, manner), pool in pools.items() if manner == "taught"]
         begin = asked + STALE / 2
@@ -224,12 +217,9 @@ def main() -> None:
             raise SystemExit(go_on_alone(command))
         skip("the AWS drivers, because their network namespace needs root or user namespaces")
         programs = {key: command for key, command in programs.items() if key[1] != "aws"}
-    with tempfile.TemporaryDirectory(prefix="borealis-pools.") as place:
-        cluster = Cluster(Path(place) / "cluster")
-        try:
-            expected = observe(cluster, programs)
-        finally:
-            cluster.play("down")
+    options, port = (["--domain", DOMAIN], None) if ALONE in os.environ else ([], 0)
+    with temporary_playground(*options, manifest=MANIFEST, port=port) as playground:
+        expected = observe(playground, programs)
     raise SystemExit(0 if expected else "that is not what was to be expected")
 
 

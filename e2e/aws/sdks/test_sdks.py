@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import boto3
 import pymysql
 import pytest
+from backends import BACKEND
 from here import HERE, SOON
 
 RDS, DATA, SECRETS = (boto3.client(name, **HERE) for name in ("rds", "rds-data", "secretsmanager"))
@@ -27,8 +28,7 @@ PROGRAMS = {
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[dict]:
-    playground = ["borealis-node", "playground"]
-    subprocess.run([*playground, "up", "--aws", "4566", "--detach"], check=True)
+    BACKEND.start()
     group = {"DBClusterParameterGroupName": "secure"}
     RDS.create_db_cluster_parameter_group(**group, DBParameterGroupFamily="aurora-mysql8.0", Description="TLS only")
     parameter = {"ParameterName": "require_secure_transport", "ParameterValue": "ON", "ApplyMethod": "immediate"}
@@ -42,7 +42,7 @@ def cluster() -> Iterator[dict]:
     (created,) = RDS.describe_db_clusters(DBClusterIdentifier="shop")["DBClusters"]
     run(created, "CREATE USER 'app user' IDENTIFIED WITH AWSAuthenticationPlugin AS 'RDS'")
     yield created
-    subprocess.run([*playground, "down"], check=True)
+    BACKEND.stop()
 
 
 def target(cluster: dict) -> dict:
