@@ -133,9 +133,8 @@ def run_replication(tools: Tools, kills: int, seed: int) -> Report:
     return Report(f"| {TITLES['replication']} | {summary} | 100.0 % |", cases)
 
 
-def run_blue_green(tools: Tools) -> Report:
+def run_blue_green() -> Report:
     """Any difference ends the run."""
-    tools.install("mysql-replication==1.0.17")
     import blue_green
 
     blue_green.install()
@@ -178,7 +177,7 @@ def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
         return migration_histories.judge()
     kills = options.count or (3 if options.is_sample else 20)
     if part == "blue-green":
-        return run_blue_green(tools)
+        return run_blue_green()
     if part == "replication":
         return run_replication(tools, kills, options.seed)
     if part == "binary-log":

@@ -5,23 +5,12 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
+from assertions import require_equal, wait_until
 from servers import Borealis, MySql, mysql_home
 
 from . import charsets, events, schema_changes
 from .proxy import Proxy
-from .readers import (
-    GTID_OPTIONS,
-    LAST_ID,
-    Debezium,
-    MysqlBinlog,
-    PythonReader,
-    Reader,
-    Replica,
-    executed_gtids,
-    query,
-    require_equal,
-    wait_until,
-)
+from .readers import GTID_OPTIONS, LAST_ID, Debezium, MysqlBinlog, PythonReader, Reader, Replica, executed_gtids, query
 from .workload import SCHEMA, Workload, connect
 
 PARAMETERS = {"binlog_format": "ROW", "gtid_mode": "ON", "binlog_row_metadata": "FULL", "max_binlog_size": "1000000"}

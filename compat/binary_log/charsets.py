@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+from assertions import require_equal, wait_until
 from servers import Login
 
 from .events import capture
-from .readers import executed_gtids, query, require_equal, start_replica, wait_until
+from .readers import executed_gtids, query, start_replica
 
 DATABASE = "charsets"
 QUICK_CHARSETS = ["latin1", "gbk", "ujis", "gb18030", "utf32"]

@@ -7,10 +7,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pymysql
+from assertions import require_equal, wait_until
 from servers import Borealis, Login, MySql, mysql_home
 
 from .inbound import SCRIPTS, Target, all_rows, execute
-from .readers import GTID_OPTIONS, executed_gtids, query, require_equal, start_replica, wait_until
+from .readers import GTID_OPTIONS, executed_gtids, query, start_replica
 
 SOURCE_ID = 100
 TABLE_WITH_ROWS = "a table that is created with its rows"

@@ -6,10 +6,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pymysql
+from assertions import require_equal, wait_until
 from servers import Borealis, Login, MySql, mysql_home
 
 from .proxy import Proxy
-from .readers import GTID_OPTIONS, Row, query, require_equal, wait_until
+from .readers import GTID_OPTIONS, Row, query
 from .workload import SCHEMA, Workload, connect
 
 # A killed source must not lose a transaction that its log has.

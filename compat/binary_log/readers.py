@@ -5,7 +5,6 @@ import logging
 import os
 import subprocess
 import threading
-import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable
@@ -16,6 +15,7 @@ from typing import Any
 
 import pymysql
 from applications import MAVEN, once
+from assertions import require_equal, wait_until
 from pymysql.cursors import DictCursor
 from pymysqlreplication import BinLogStreamReader
 from pymysqlreplication.event import GtidEvent, QueryEvent, XidEvent
@@ -31,25 +31,6 @@ GTID_OPTIONS = ("--server-id=100", "--gtid-mode=ON", "--enforce-gtid-consistency
 LAST_ID = 2
 # python-mysql-replication logs every reconnection.
 logging.disable(logging.WARNING)
-
-
-def wait_until(condition: Callable[[], object], what: str, seconds: int = 180) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"timed out waiting for {what}")
-        time.sleep(0.1)
-
-
-def require_equal(found: object, expected: object, what: str) -> None:
-    if isinstance(found, dict) and isinstance(expected, dict):
-        for key in found.keys() | expected.keys():
-            require_equal(found.get(key), expected.get(key), f"{what}, {key}")
-    elif found != expected:
-        ours, theirs = repr(found), repr(expected)
-        common = next((at for at, (a, b) in enumerate(zip(ours, theirs, strict=False)) if a != b), 0)
-        start = max(0, common - 100)
-        raise SystemExit(f"{what}: found {ours[start:]:.400}, expected {theirs[start:]:.400}")
 
 
 def query(login: Login, sql: str) -> list[Row]:

@@ -12,11 +12,12 @@ from typing import Any, NamedTuple
 
 import answers
 import pymysql
+from assertions import wait_until
 from pymysql.connections import Connection
 from pymysql.constants import CLIENT
 from servers import Borealis, Login
 
-from .readers import Replica, query, wait_until
+from .readers import Replica, query
 
 SCENARIOS = Path(__file__).with_name("schema_changes.sql")
 SYSTEM_DATABASES = "'information_schema', 'mysql', 'performance_schema', 'sys'"

@@ -18,9 +18,10 @@ from pathlib import Path
 
 import pymysql
 from applications import MAVEN, once, python
-from binary_log.readers import query, require_equal, wait_until
+from assertions import require_equal, wait_until
 from servers import KEPT, ROOT, Borealis
 from servers import run as run_command
+from suites import ask
 
 HERE, PLACE = Path(__file__).parent, KEPT / "blue-green"
 DOMAIN = "borealis.local-1.rds.amazonaws.com"
@@ -108,10 +109,10 @@ def follow_by_gtids() -> None:
         cleanup.callback((cluster := Borealis(Path(name, "data"), parameters=parameters, is_small=True)).stop)
         login, os.environ["MYSQL_PWD"] = cluster.login, cluster.login.password
         address = ("database.hostname=127.0.0.1", f"database.port={login.port}")
-        query(login, "CREATE TABLE app.writes (driver VARCHAR(9), id INT PRIMARY KEY)")
+        ask(cluster, "CREATE TABLE app.writes (driver VARCHAR(9), id INT PRIMARY KEY)")
 
         def write(number: int) -> None:
-            query(login, f"INSERT INTO app.writes VALUES ('any', {number})")
+            ask(cluster, f"INSERT INTO app.writes VALUES ('any', {number})")
 
         write(1)
         cleanup.callback((before := start_debezium(Path(name), *address)).stop)
