@@ -14,6 +14,7 @@ from pathlib import Path
 
 import gate
 import parts
+import pieces
 from comparison import NO_REFERENCE
 from explanations import explain, rules
 from page import put
@@ -38,12 +39,18 @@ LOAD_DEPENDENT = {
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python3 compat", description=__doc__)
     add, add_mode = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
-    add("--parts", default=",".join(parts.TITLES), help=f"a comma-separated list of: {', '.join(parts.TITLES)}")
+    add(
+        "--parts",
+        default=",".join(parts.TITLES),
+        help=f"a comma-separated list of: {', '.join(parts.TITLES)}; or of these pieces, which keep the page: "
+        + ", ".join(pieces.SUITE_OF_PIECE),
+    )
     add("--only", default="", metavar="REGEX", help="run the matching scripts of MariaDB's suite, and keep the page")
     add("--seconds", type=int, help="the time limit for each script")
     add("--count", "--statements", type=int, help="how many cases to generate, or how many writers to kill")
     add("--seed", type=int, default=DEFAULT_SEED, help="the same seed generates the same cases")
     add("--again", action="store_true", help="use the results of the last run, such as after a change of the rules")
+    add("--no-cache", action="store_true", help="make --check run MySQL even if its result is cached")
     add("--output", type=Path, default=ROOT / "docs/internals/compatibility-results.md", help="the page to write")
     add_mode(
         "--check",
@@ -56,8 +63,9 @@ def parse_options() -> argparse.Namespace:
     options.parts, options.is_sample = options.parts.split(","), options.check or options.update
     if options.is_sample:
         options.only = options.only or SAMPLE_SCRIPTS
+        options.parts = pieces.expand(options.parts)
     for part in options.parts:
-        if part not in parts.TITLES:
+        if pieces.suite_of(part) not in parts.TITLES:
             parser.error(f"there is no part {part}")
         if options.update and not has_list(part, options):
             parser.error(f"only the default sample of {part} has a list; leave out --seed, --count and --only")
@@ -78,7 +86,7 @@ def write_details(part: str, report: Report) -> None:
         f"{rule.why} | {rule.kind}" if rule else "An earlier difference. |" if one.follows else "Unexplained. |"
         for one, rule in explained
     )
-    lines = [f"# {parts.TITLES[part]}", "", *report.notes, "", "| Differences | Cause | Category |", "|---:|---|---|"]
+    lines = [f"# {parts.title_of(part)}", "", *report.notes, "", "| Differences | Cause | Category |", "|---:|---|---|"]
     lines += [f"| {count:,} | {cause} |" for cause, count in causes.most_common()]
     used = {rule for _, rule in explained}
     if unused := [f"- {rule.why}" for rule in rules(part) if rule not in used]:
@@ -106,10 +114,10 @@ def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
 
 
 def passes(part: str, options: argparse.Namespace, tools: Tools) -> bool:
-    def check() -> gate.Problems:
-        report = measure(part, options, tools)
+    def check(*, no_cache: bool) -> gate.Problems:
+        report = measure(part, argparse.Namespace(**vars(options) | {"no_cache": no_cache}), tools)
         if has_list(part, options):
-            known = gate.KnownDifferences.parse((gate.DIRECTORY / f"{part}.toml").read_text())
+            known = gate.KnownDifferences.load(part)
             problems = gate.check_list(part, report, known)
         else:
             problems = gate.check_rules(part, report, parts.case_count(part, options) if part in WORKLOADS else 1)
@@ -119,11 +127,11 @@ def passes(part: str, options: argparse.Namespace, tools: Tools) -> bool:
 
     def check_again() -> gate.Problems:
         parts.say(f"{part}: running again, to see whether the host's load has caused this")
-        return check()
+        return check(no_cache=True)
 
     # Rules explain what the load can cause, so a sample without a list needs no second run.
-    repeatable = LOAD_DEPENDENT.get(part) if has_list(part, options) and not options.again else None
-    problems = gate.confirm(check(), repeatable, check_again)
+    repeatable = LOAD_DEPENDENT.get(pieces.suite_of(part)) if has_list(part, options) and not options.again else None
+    problems = gate.confirm(check(no_cache=options.no_cache), repeatable, check_again)
     if problems and has_list(part, options):
         print(f"{part}: FAILED. If the change is intended, run `python3 compat --parts {part} --update`.")
     elif problems:
@@ -156,7 +164,7 @@ def main() -> None:
         report = measure(part, options, tools)
         if options.update:
             update(part, report)
-        elif not options.only:
+        elif not options.only and part in parts.TITLES:
             put(options.output, [*parts.TITLES.values()], f"{report.row} {report.origin} |")
 
 

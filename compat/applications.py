@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
@@ -37,12 +37,16 @@ def installed(tools: Tools) -> None:
     run("javac", "-nowarn", "-parameters", "-cp", "lib/*", "-d", "classes", *classes, cwd=place)
 
 
-def installed_applications(tools: Tools) -> None:
+def installed_applications(tools: Tools, selection: Sequence[str]) -> None:
     place = tools.directory / "applications"
-    once(place / "keycloak", lambda: keycloak_files(place))
-    once(place / "wordpress", lambda: wordpress_files(place))
-    once(place / "ghost", lambda: ghost_files(place))
-    once(place / "directus", lambda: directus_files(place / "directus"))
+    if "Keycloak" in selection:
+        once(place / "keycloak", lambda: keycloak_files(place))
+    if "WordPress" in selection:
+        once(place / "wordpress", lambda: wordpress_files(place))
+    if "Ghost" in selection:
+        once(place / "ghost", lambda: ghost_files(place))
+    if "Directus" in selection:
+        once(place / "directus", lambda: directus_files(place / "directus"))
 
 
 def once(made: Path, make: Callable[[], object]) -> None:
@@ -132,17 +136,20 @@ class Served:
         self.log.close()
 
 
-def applications(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def applications(tools: Tools, server: MySql | Borealis, log: Path, selection: Sequence[str]) -> Outcome:
     place, login = tools.directory / "applications", server.login
-    access, said = [str(login.port), login.user, login.password], {}
-    for name in ("hibernate", "migrations", "flowable", "wordpress", "keycloak", "ghost", "directus"):
-        ask(server, f"CREATE DATABASE {name} CHARACTER SET utf8mb4")
-    for name in ("Hibernate", "Migrations", "Flowable"):
-        said[name] = said_by([*java(place, name), *access, name.lower()], {**os.environ, "KIND": "mysql"})
-    said["WordPress"] = said_by(["php", place / "wordpress.php", place / "wordpress", *access, "wordpress"])
-    said["Keycloak"] = keycloak(place, login, log.with_suffix(".keycloak.log"))
-    said["Ghost"] = ghost(place, login, log.with_suffix(".ghost.log"))
-    said["Directus"] = directus(place, login, log.with_suffix(".directus.log"))
+    served = {"Keycloak": keycloak, "Ghost": ghost, "Directus": directus}
+    said = {}
+    for name in selection:
+        database = name.lower()
+        ask(server, f"CREATE DATABASE {database} CHARACTER SET utf8mb4")
+        access = [str(login.port), login.user, login.password, database]
+        if name in served:
+            said[name] = served[name](place, login, log.with_suffix(f".{database}.log"))
+        elif name == "WordPress":
+            said[name] = said_by(["php", place / "wordpress.php", place / "wordpress", *access])
+        else:
+            said[name] = said_by([*java(place, name), *access], {**os.environ, "KIND": "mysql"})
     return outcome(said, log)
 
 

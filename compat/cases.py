@@ -6,6 +6,7 @@ client, programs (cases/*.sh) use MySQL's own tools, and programs/pool_and_trans
 
 import os
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from servers import Borealis, MySql, mysql_home
@@ -15,7 +16,7 @@ CASES = Path(__file__).parent / "cases"
 PERCONA = ("percona-toolkit", "libdbi-perl", "libdbd-mysql-perl", "libterm-readkey-perl")
 
 
-def cases(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def cases(tools: Tools, server: MySql | Borealis, log: Path, _selection: Sequence[str]) -> Outcome:
     """Every line that a server says is a test of its own."""
     login = server.login
     home = mysql_home(tools.directory)

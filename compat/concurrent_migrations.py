@@ -14,7 +14,7 @@ from pathlib import Path
 
 from applications import MAVEN, PROGRAMS, java, once
 from report import Report
-from servers import Borealis, Login, run
+from servers import Login, run, temporary_borealis
 from suites import Command, Tools
 
 TITLE = "concurrent migrations: Flyway and golang-migrate, each from three processes on three writers"
@@ -118,12 +118,8 @@ def judge(tools: Tools) -> Report:
         MigrationTool("Flyway", "flyway", java(place, "FlywayMigrate"), "V{}__step.sql", flyway_version),
         MigrationTool("golang-migrate", "golang", [place / "migrate"], "{}_step.up.sql", go_version),
     ]
-    with tempfile.TemporaryDirectory(prefix="borealis-compat.") as directory:
-        cluster = Borealis(Path(directory, "data"), "multi-master")
-        try:
-            for tool in migration_tools:
-                check_tool(tool, cluster.writers, Path(directory, tool.database))
-        finally:
-            cluster.stop()
+    with tempfile.TemporaryDirectory() as directory, temporary_borealis("multi-master") as cluster:
+        for tool in migration_tools:
+            check_tool(tool, cluster.writers, Path(directory, tool.database))
     total = len(migration_tools) * len(VERSIONS)
     return Report(f"| {TITLE} | {total} of {total} migrations applied once | 100.0 % |", total)

@@ -6,12 +6,13 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from pieces import SUITE_OF_PIECE
 from report import Difference
 
 FIELDS = ("file", "sql", "answer", "verdict", "mysql", "borealis")
 KINDS = {"not there yet": "Borealis limitation", "about the server": "MySQL-specific"}
 # The parts that use another part's rules.
-SECTIONS = {"cluster-schedules": "schedules"}
+SECTIONS = {"cluster-schedules": "schedules", **SUITE_OF_PIECE}
 
 
 class Rule(NamedTuple):

@@ -43,6 +43,10 @@ class KnownDifferences:
         )
         return KnownDifferences(content["minimum_cases"], required, optional)
 
+    @staticmethod
+    def load(part: str) -> "KnownDifferences":
+        return KnownDifferences.parse((DIRECTORY / f"{part}.toml").read_text())
+
     def render(self, part: str) -> str:
         lines = [f"# Written by `python3 compat --parts {part} --update`.", f"minimum_cases = {self.minimum_cases}"]
         for name, keys in (("required", self.required), ("optional", self.optional)):

@@ -11,19 +11,33 @@ from pathlib import Path
 
 import concurrent_migrations
 import drivers
+import gate
 import migration_histories
+import mysql_cache
+import pieces
 import workloads
 from applications import applications, installed, installed_applications
 from cases import cases
 from report import Difference, Report, percent
-from servers import KEPT, Borealis, MySql, apart, data_template, mysql_home, server_pair
+from servers import (
+    KEPT,
+    Borealis,
+    MySql,
+    apart,
+    data_template,
+    mysql_home,
+    mysql_version,
+    server_pair,
+    temporary_borealis,
+    temporary_mysql,
+)
 from suites import SUITES, Outcome, Tools, compare_outcomes
 from tools import TITLE, installed_tools, use_tools
 
 SCRIPT_WORKERS = 2
 
 
-def play_answers(_tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def play_answers(_tools: Tools, server: MySql | Borealis, log: Path, _selection: Sequence[str]) -> Outcome:
     """Plays each file of recorded answers. If MySQL disagrees with one, the file is wrong."""
     import answers
 
@@ -56,6 +70,10 @@ TITLES = {
     "replication": "replication from MySQL under faults on both sides",
     "blue-green": "a switchover with the blue/green plugins of AWS's JDBC and (corrected) Python wrappers, and Debezium",
 }
+
+
+def title_of(part: str) -> str:
+    return TITLES.get(part) or f"the piece {part}"
 
 
 def say(text: str) -> None:
@@ -94,14 +112,36 @@ def run_statements(tools: Tools, only: str, seconds: int) -> Report:
     return Report(row, total, differences)
 
 
-def run_suite(part: str, tools: Tools) -> Report:
-    title, suite = SUITES[part]
-    outcomes = []
-    with server_pair() as servers:
-        for server in servers:
-            say(f"{part} on {server.name}")
-            outcomes.append(suite(tools, server, KEPT / f"{part}-{server.name}.log"))
-    return compare_outcomes(title, *outcomes)
+def run_suite(part: str, tools: Tools, options: argparse.Namespace) -> Report:
+    _, suite = SUITES[pieces.suite_of(part)]
+
+    def run_on(server: MySql | Borealis) -> Outcome:
+        say(f"{part} on {server.name}")
+        return suite(tools, server, KEPT / f"{part}-{server.name}.log", pieces.selection(part))
+
+    def run_mysql() -> Outcome:
+        with temporary_mysql() as server:
+            outcome = run_on(server)
+            if server.process.poll() is not None:
+                raise SystemExit(f"MySQL has exited during {part}:\n{(server.directory / 'log').read_text()[-3000:]}")
+            return outcome
+
+    def compare(mysql: Outcome) -> Report:
+        return compare_outcomes(title_of(part), mysql, borealis)
+
+    def passes_against(mysql: Outcome) -> bool:
+        return not gate.check_list(part, compare(mysql), gate.KnownDifferences.load(part))
+
+    # Borealis runs first, because the cache's key depends on what the suite installs.
+    with temporary_borealis() as server:
+        borealis = run_on(server)
+    inputs = mysql_cache.inputs_of(part)
+    if not (options.check and inputs):
+        return compare(run_mysql())
+    entry = mysql_cache.entry_path(part, mysql_version(mysql_home(KEPT)), inputs, tools.directory)
+    return compare(
+        mysql_cache.mysql_outcome(entry, borealis, run_mysql, passes_against, reads_cache=not options.no_cache)
+    )
 
 
 def run_privileges(*, records: bool) -> Report:
@@ -142,22 +182,22 @@ def run_blue_green() -> Report:
         return Report(f"| {TITLES['blue-green']} | {alone.submit(blue_green.run).result()} | 100.0 % |", 4)
 
 
-def run_isolated(part: str, tools: Tools) -> Report:
+def run_isolated(part: str, tools: Tools, options: argparse.Namespace) -> Report:
     """Installs a part's programs, and runs them in a network namespace, because some would call other hosts."""
-    if part == "tools":
-        installed_tools(tools)
+    if pieces.suite_of(part) == "tools":
+        installed_tools(tools, pieces.selection(part))
     elif part == "migrations":
         concurrent_migrations.install(tools)
     else:
         installed(tools)
-    if part == "applications":
-        installed_applications(tools)
+    if pieces.suite_of(part) == "applications":
+        installed_applications(tools, pieces.selection(part))
     with concurrent.futures.ProcessPoolExecutor(1, initializer=apart) as alone:
         if part == "drivers":
             return alone.submit(drivers.judge, tools, KEPT / "drivers.log").result()
         if part == "migrations":
             return alone.submit(concurrent_migrations.judge, tools).result()
-        return alone.submit(run_suite, part, tools).result()
+        return alone.submit(run_suite, part, tools, options).result()
 
 
 def case_count(part: str, options: argparse.Namespace) -> int:
@@ -182,6 +222,6 @@ def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
         return run_replication(tools, kills, options.seed)
     if part == "binary-log":
         return run_binary_log(tools, kills, options.seed, is_quick=options.is_sample)
-    if part in ("applications", "tools", "drivers", "migrations"):
-        return run_isolated(part, tools)
-    return run_suite(part, tools)
+    if pieces.suite_of(part) in ("applications", "tools", "drivers", "migrations"):
+        return run_isolated(part, tools, options)
+    return run_suite(part, tools, options)

@@ -212,19 +212,36 @@ class Borealis:
 
 
 @contextmanager
+def server_directory() -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="borealis-compat.", ignore_cleanup_errors=True) as name:
+        Path(name).chmod(0o755)
+        yield Path(name)
+
+
+@contextmanager
+def temporary_mysql(*, has_fixed_plans: bool = False) -> Iterator[MySql]:
+    """With `has_fixed_plans`, no background thread changes MySQL's statistics."""
+    options = ["--skip-log-bin", *(["--innodb-stats-auto-recalc=OFF"] if has_fixed_plans else [])]
+    with server_directory() as directory, ExitStack() as stack:
+        stack.callback((mysql := MySql(mysql_home(KEPT), directory / "mysql", options)).stop)
+        yield mysql
+
+
+@contextmanager
+def temporary_borealis(mode: str = "single-master", *, is_small: bool = False) -> Iterator[Borealis]:
+    with server_directory() as directory, ExitStack() as stack:
+        stack.callback((borealis := Borealis(directory / "borealis", mode, is_small=is_small)).stop)
+        yield borealis
+
+
+@contextmanager
 def server_pair(
     mode: str = "single-master", *, is_small: bool = False, has_fixed_plans: bool = False
 ) -> Iterator[tuple[MySql, Borealis]]:
-    """Starts a MySQL and a Borealis. With `has_fixed_plans`, no background thread changes MySQL's statistics."""
-    options = ["--skip-log-bin", *(["--innodb-stats-auto-recalc=OFF"] if has_fixed_plans else [])]
     with (
-        tempfile.TemporaryDirectory(prefix="borealis-compat.", ignore_cleanup_errors=True) as name,
-        ExitStack() as stack,
+        temporary_mysql(has_fixed_plans=has_fixed_plans) as mysql,
+        temporary_borealis(mode, is_small=is_small) as borealis,
     ):
-        directory = Path(name)
-        directory.chmod(0o755)
-        stack.callback((mysql := MySql(mysql_home(KEPT), directory / "mysql", options)).stop)
-        stack.callback((borealis := Borealis(directory / "borealis", mode, is_small=is_small)).stop)
         yield mysql, borealis
 
 

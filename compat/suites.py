@@ -29,20 +29,6 @@ DATABASES = {"default": database("one"), "other": database("two")}
 SECRET_KEY, USE_TZ, DEFAULT_AUTO_FIELD = "x", False, "django.db.models.AutoField"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 """
-# The applications of Django's suite that use the database.
-DJANGO_TESTS = """aggregation aggregation_regress annotations backends base basic bulk_create cache composite_pk constraints
-contenttypes_tests custom_columns custom_lookups custom_managers custom_methods custom_pk datatypes dates datetimes db_functions
-db_typecasts db_utils defer defer_regress delete delete_regress distinct_on_fields empty expressions expressions_case
-expressions_window extra_regress field_defaults field_subclassing filtered_relation fixtures fixtures_regress force_insert_update
-foreign_object generic_relations generic_relations_regress get_earliest_or_latest get_object_or_404 get_or_create indexes inspectdb
-introspection known_related_objects lookup m2m_and_m2o m2m_intermediary m2m_multiple m2m_recursive m2m_regress m2m_signals m2m_through
-m2m_through_regress m2o_recursive many_to_many many_to_one many_to_one_null max_lengths migrate_signals migrations migrations2
-model_fields model_forms model_formsets model_indexes model_inheritance model_inheritance_regress model_options model_regress
-multiple_database mutually_referential nested_foreign_keys null_fk null_fk_ordering null_queries one_to_one or_lookups
-order_with_respect_to ordering pagination prefetch_related properties proxy_models queries queryset_pickle raw_query reserved_names
-reverse_lookup save_delete_hooks schema select_for_update select_related select_related_onetoone select_related_regress serializers
-sessions_tests sites_tests string_lookup swappable_models timezones transaction_hooks transactions unmanaged_models update
-update_only_fields validation xor_lookups"""
 
 
 Command = Sequence[str | Path]
@@ -114,7 +100,7 @@ def ask(server: MySql | Borealis, sql: str) -> None:
     run(*command, env={**os.environ, "MYSQL_PWD": login.password})
 
 
-def django(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def django(tools: Tools, server: MySql | Borealis, log: Path, selection: Sequence[str]) -> Outcome:
     tools.install(f"django=={DJANGO}", "mysqlclient==2.2.7")
     tests = tools.source("django", DJANGO) / "tests"
     (tools.directory / "django_settings.py").write_text(SETTINGS)
@@ -127,14 +113,14 @@ def django(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
         "DB_PASSWORD": login.password,
     }
     options = ["--settings=django_settings", "--noinput", "--parallel=1"]
-    text = logged([tools.python, "runtests.py", *options, *DJANGO_TESTS.split()], log, tests, env)
+    text = logged([tools.python, "runtests.py", *options, *sorted(selection)], log, tests, env)
     ran = number(r"^Ran (\d+) tests", text)
     skipped = number(r"skipped=(\d+)", text)
     failed = set(re.findall(r"^(?:FAIL|ERROR): (\w+ \([\w.]+\))", text, re.M))
     return Outcome(ran - skipped - len(failed), failed)
 
 
-def sqlalchemy(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def sqlalchemy(tools: Tools, server: MySql | Borealis, log: Path, _selection: Sequence[str]) -> Outcome:
     tools.install(f"sqlalchemy=={SQLALCHEMY}", "mysqlclient==2.2.7", "pytest==8.4.2", "pytest-xdist==3.8.0")
     source = tools.source("sqlalchemy", SQLALCHEMY)
     for name in ("test", "test_schema", "test_schema_2"):
@@ -149,7 +135,7 @@ def sqlalchemy(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
     return Outcome(number(r"(\d+) passed", text), failed)
 
 
-def go_driver(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def go_driver(tools: Tools, server: MySql | Borealis, log: Path, _selection: Sequence[str]) -> Outcome:
     place = tools.directory / "go-sql-driver"
     if not place.exists():
         module = f"github.com/go-sql-driver/mysql@{GO_DRIVER}"
@@ -205,7 +191,7 @@ def said_by(command: Command, env: Mapping[str, str] | None = None, cwd: Path | 
     return done.stdout.splitlines() + ([f"{FAILED} {done.returncode}"] if done.returncode else [])
 
 
-def programs(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def programs(tools: Tools, server: MySql | Borealis, log: Path, _selection: Sequence[str]) -> Outcome:
     """Small programs of ours on other people's libraries: every line that a program prints is a test of its own."""
     own = Path(__file__).parent / "programs"
     place = tools.directory / "programs"
@@ -256,8 +242,8 @@ def compare_outcomes(title: str, mysql: Outcome, borealis: Outcome) -> Report:
     return Report(f"| {title} | {found} | {percent(identical, mysql.passed)} |", mysql.passed, differences)
 
 
-# By their names: what the page calls them, and what plays them.
-SUITES: dict[str, tuple[str, Callable[[Tools, MySql | Borealis, Path], Outcome]]] = {
+# By their names: what the page calls them, and what plays them. Only the suites of pieces.py use the selection.
+SUITES: dict[str, tuple[str, Callable[[Tools, MySql | Borealis, Path, Sequence[str]], Outcome]]] = {
     "django": (f"Django {DJANGO}, its tests that use a database", django),
     "sqlalchemy": (f"SQLAlchemy {SQLALCHEMY}: dialect suite, test/dialect/mysql, test/engine, test/orm", sqlalchemy),
     "go-sql-driver": (f"go-sql-driver/mysql {GO_DRIVER}", go_driver),

@@ -8,6 +8,7 @@ import re
 import shutil
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from applications import MAVEN, NPM, once
@@ -19,7 +20,6 @@ TITLE = (
     "Alembic and SchemaCrawler"
 )
 TOOLBOX = Path(__file__).parent / "toolbox"
-PROGRAMS = "phpmyadmin adminer exporter rails drizzle percona dumper prompt models crawler".split()
 # Debian keeps only the last revision of each, so the release says the versions. PHP for CGI stands in for Apache.
 DEBIAN = """phpmyadmin adminer php-mysql php-cgi dbconfig-no-thanks prometheus-mysqld-exporter ruby ruby-activerecord
 ruby-mysql2 mydumper percona-toolkit""".split()
@@ -27,17 +27,20 @@ NODE_PACKAGES = ("drizzle-kit@0.31.11", "drizzle-orm@0.45.4", "mysql2@3.27.0")
 PYTHON_PACKAGES = ("mycli==2.30.1", "sqlacodegen==4.0.4", "alembic==1.20.1", "sqlalchemy==2.0.59")
 
 
-def installed_tools(tools: Tools) -> None:
+def installed_tools(tools: Tools, selection: Sequence[str]) -> None:
     place = tools.directory / "tools"
     place.mkdir(exist_ok=True)
     mysql_home(tools.directory)
     once(place / "debian", lambda: tools.debian("tools/debian", *missing_packages()))
     (settings := place / "debian/etc/phpmyadmin/conf.d").mkdir(parents=True, exist_ok=True)
     shutil.copy(TOOLBOX / "phpmyadmin.php", settings)
-    once(place / "drizzle", lambda: run(*NPM, "--ignore-scripts", "--prefix", place / "drizzle", *NODE_PACKAGES))
-    once(place / "python", lambda: python(place / "python"))
-    libraries = ("-f", TOOLBOX / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={place}/lib")
-    once(place / "lib", lambda: run(*MAVEN, *libraries))
+    if "drizzle" in selection:
+        once(place / "drizzle", lambda: run(*NPM, "--ignore-scripts", "--prefix", place / "drizzle", *NODE_PACKAGES))
+    if "prompt" in selection or "models" in selection:
+        once(place / "python", lambda: python(place / "python"))
+    if "crawler" in selection:
+        libraries = ("-f", TOOLBOX / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={place}/lib")
+        once(place / "lib", lambda: run(*MAVEN, *libraries))
 
 
 def missing_packages() -> list[str]:
@@ -75,9 +78,9 @@ def used(program: str, tools: Tools, login: Login) -> list[str]:
         return said_by([tools.python, TOOLBOX / f"{program}.py"], environment, Path(home))
 
 
-def use_tools(tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
+def use_tools(tools: Tools, server: MySql | Borealis, log: Path, selection: Sequence[str]) -> Outcome:
     lay_over(tools.directory / "tools")
     if not server.login.password:  # Adminer lets nobody in without one.
         ask(server, "ALTER USER CURRENT_USER() IDENTIFIED BY 'only-here'")
         server.login.password = "only-here"  # noqa: S105
-    return outcome({program: used(program, tools, server.login) for program in PROGRAMS}, log)
+    return outcome({program: used(program, tools, server.login) for program in selection}, log)

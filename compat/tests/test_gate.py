@@ -1,6 +1,7 @@
 from unittest import TestCase
 
 import gate
+import pieces
 from explanations import explain, rules
 from gate import KnownDifferences
 from parts import TITLES
@@ -65,9 +66,9 @@ class Lists(TestCase):
         self.assertEqual(Difference("other value of concat(a,\nb)").kind, "other value")
 
     def test_every_part_has_a_list_and_valid_rules(self) -> None:
-        self.assertEqual({path.stem for path in gate.DIRECTORY.iterdir()}, set(TITLES))
-        for part in TITLES:
-            self.assertGreater(KnownDifferences.parse((gate.DIRECTORY / f"{part}.toml").read_text()).minimum_cases, 0)
+        self.assertEqual({path.stem for path in gate.DIRECTORY.iterdir()}, set(pieces.expand(TITLES)))
+        for part in pieces.expand(TITLES):
+            self.assertGreater(KnownDifferences.load(part).minimum_cases, 0)
             rules(part)
 
 
