@@ -11,7 +11,7 @@ from bench import PASSWORD, USER, Hidden, databases, say, say_contents, sql
 CONTENT = "page_content"
 OWN = {
     r"Query took [\d.]+ seconds": "",
-    r"[\d,.]+[ |]+(B|KiB|MiB|GiB)\b": "size",
+    r"[\d,.]+[ |]+(B|KiB|MiB|GiB|TiB|PiB|EiB)\b": "size",
     r"\w{3} \d\d, \d{4} at \d\d:\d\d [AP]M": "now",
     r"^-- (Server version|Host).*": "",
     r"\| +Change +\| +Drop +\| +More.*": "",
