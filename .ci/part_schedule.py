@@ -109,6 +109,8 @@ class Schedule:
         # Without this step, a long part would never fit beside the parts that each submission makes due.
         overdue = [part for part in oldest if self.is_overdue(part)][:1]
         due = sorted(filter(self.why_due, oldest), key=self.commits_since_change)
+        # Only a part that has passed before can show that these commits have broken something.
+        due.sort(key=lambda part: part.name not in self.results)
         return list(dict.fromkeys(failed + overdue + due + oldest))
 
     def select_for_ci(self, seconds_left: float) -> list[Part]:

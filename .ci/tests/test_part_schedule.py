@@ -63,7 +63,7 @@ class ScheduleTest(unittest.TestCase):
         project.run("failed", has_passed=False)
         project.commit("earlier")
         project.commit("later")
-        project.commit()
+        project.commit("new")
         project.edit("edited")
         assert project.plan() == ["failed", "edited", "later", "earlier", "new", "oldest", "old"]
 
