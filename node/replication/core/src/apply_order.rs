@@ -181,7 +181,13 @@ impl TxnApplyOrder {
         if outcome == TxnOutcome::Commit {
             self.committed.advance(txn.writer_slot, txn.position());
         }
-        let stream = self.streams.entry(txn.stream()).or_default();
+        // A late abort may be the first news of an epoch that its closure omitted. Without an end, that epoch
+        // would block the later ones.
+        let is_late_abort = outcome == TxnOutcome::Abort && txn.epoch < self.opened(txn.writer_slot);
+        let stream = self.streams.entry(txn.stream()).or_insert_with(|| OrderedTxnStream {
+            state: TxnStreamState { last: is_late_abort.then_some(txn.seq), ..TxnStreamState::default() },
+            ahead: BTreeMap::new(),
+        });
         if txn.seq <= stream.state.settled || stream.state.last.is_some_and(|last| txn.seq > last) {
             return true;
         }
@@ -305,5 +311,26 @@ impl TxnApplyOrder {
         let begin = TxnStreamId { writer_slot: after.writer_slot, epoch: Epoch(after.epoch.0 + 1) };
         let end = TxnStreamId { writer_slot: after.writer_slot, epoch: opened };
         (begin <= end).then(|| self.streams.range(begin..=end).next().map(|(id, _)| id.epoch))?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_abort_in_an_epoch_that_the_closure_omits_does_not_stop_the_order() {
+        let writer_slot = WriterSlot(0);
+        let first_of = |epoch| TxnId { writer_slot, epoch: Epoch(epoch), seq: Seq(1) };
+        let mut ordering = TxnApplyOrder::default();
+        ordering.open_epoch(writer_slot, Epoch(1), &[]);
+        ordering.open_epoch(writer_slot, Epoch(3), &[(Epoch(1), Seq(1))]);
+        ordering.settle(first_of(2), TxnOutcome::Abort, None);
+        ordering.drain();
+        assert_eq!(ordering.ordered().get(writer_slot).epoch, Epoch(1));
+        ordering.settle(first_of(1), TxnOutcome::Abort, None);
+        ordering.settle(first_of(3), TxnOutcome::Abort, None);
+        ordering.drain();
+        assert_eq!(ordering.ordered().get(writer_slot), first_of(3).position());
     }
 }
