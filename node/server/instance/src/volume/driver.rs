@@ -5,6 +5,7 @@
 //! are sent at its end, in one frame per node or instance.
 
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
@@ -162,7 +163,13 @@ pub fn start(
         engine,
     };
     let thread = std::thread::Builder::new().name("volume".to_owned());
-    Ok((Arc::new(handle), thread.spawn(move || runtime.block_on(driver.run_loop(links)))?))
+    let run = move || {
+        // Without this thread, sessions would read under leases that nothing revokes, and the exit would look clean.
+        if catch_unwind(AssertUnwindSafe(|| runtime.block_on(driver.run_loop(links)))).is_err() {
+            std::process::abort();
+        }
+    };
+    Ok((Arc::new(handle), thread.spawn(run)?))
 }
 
 fn peer(config: &InstanceConfig, incarnation: Incarnation) -> PeerIdentity {
