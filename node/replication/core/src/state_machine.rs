@@ -533,7 +533,8 @@ impl StorageStateMachine {
     }
 
     /// Replies with the read lease holders that have not applied the transaction, but only if this node knows
-    /// that it committed. The reply waits until the commit is durable in the log.
+    /// that it committed. The reply waits until the commit is durable in the log, so there is none while log
+    /// writes fail: after a restart, the node could grant a lease whose read index lacks the commit.
     ///
     /// Those lease holders receive a copy, which tells them that this node can supply the commit.
     fn reply_with_lease_holders(
@@ -544,7 +545,7 @@ impl StorageStateMachine {
         node: &mut dyn StorageNodeAccess,
         out: &mut Vec<StorageAction>,
     ) {
-        if !self.is_member() || !self.acceptor.ordering().committed().sees(txn) {
+        if !self.is_member() || self.log.failed.is_some() || !self.acceptor.ordering().committed().sees(txn) {
             return;
         }
         let now = self.now;

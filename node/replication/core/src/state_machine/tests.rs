@@ -132,6 +132,23 @@ fn failed_log_write_withholds_the_vote_and_is_retried_first() {
 }
 
 #[test]
+fn lease_holders_are_not_reported_until_a_failed_log_write_succeeds() {
+    let mut machine = member_machine(ClusterMode::MultiMaster, StorageLimits::default());
+    let query = || Request::Readers { txn: txn(0, 1), late: false };
+    // By this time, leases from before the node's start have expired.
+    let now = 10_000;
+    run_batch(&mut machine, now, 0, vec![propose(1)]);
+    written(&mut machine, Ok(None));
+    assert!(replies(&run_batch(&mut machine, now, 0, vec![commit(1), query()])).is_empty());
+    assert!(replies(&written(&mut machine, Err("no room"))).is_empty());
+    assert!(replies(&run_batch(&mut machine, now + 1, 0, vec![query()])).is_empty());
+    run_batch(&mut machine, now + LOG_RETRY_MS, 0, vec![]);
+    written(&mut machine, Ok(None));
+    let actions = run_batch(&mut machine, now + LOG_RETRY_MS, 0, vec![query()]);
+    assert!(matches!(replies(&actions)[..], [Reply::Readers { .. }]), "{actions:?}");
+}
+
+#[test]
 fn decision_reaches_rows_after_logging_and_a_read_expedites_it() {
     let mut machine = member_machine(ClusterMode::MultiMaster, StorageLimits::default());
     run_batch(&mut machine, 0, 0, vec![propose(1)]);
