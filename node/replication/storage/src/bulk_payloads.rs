@@ -287,14 +287,14 @@ impl BulkPayloadStore {
             .and_then(|()| self.append(&part, file, bytes, (upto, checksum, synced), *total));
         let complete = matches!(written, Ok((_, upto, ..)) if upto == *total);
         let mut entries = self.entries.lock();
+        let Some(entry) = entries.get_mut(record) else {
+            // The payload was discarded while this fragment was being written. That also renames its file, so a
+            // failure here is no fault of the disk.
+            drop(std::fs::remove_file(self.path(*record, if complete { "rec" } else { "part" })));
+            return Ok(0);
+        };
         match written {
             Ok((file, upto, checksum, synced)) => {
-                let Some(entry) = entries.get_mut(record) else {
-                    // The transaction's data was discarded while this fragment was being written, so delete
-                    // the file.
-                    drop(std::fs::remove_file(self.path(*record, if complete { "rec" } else { "part" })));
-                    return Ok(0);
-                };
                 entry.file = (!complete).then_some(file);
                 entry.key_set = key_set.filter(|key_set| !(complete && key_set.is_validate_only()));
                 entry.invalid |= !fits;

@@ -50,6 +50,27 @@ fn reordered_and_duplicate_fragments_form_a_durable_payload() {
 }
 
 #[test]
+fn payload_that_is_discarded_during_its_last_write_is_no_error() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let records = open(dir.path(), None);
+    let all = record(1 << 18).bytes;
+    let part = records.path(RECORD, "part");
+    for _ in 0..20 {
+        records.write_fragment(&fragment(&all, 0, 100)).expect("written");
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| records.write_fragment(&fragment(&all, 100, all.len())));
+            while std::fs::metadata(&part).is_ok_and(|file| file.len() == 100) && !writer.is_finished() {
+                std::thread::yield_now();
+            }
+            records.discard(RECORD);
+            writer.join().expect("it does not panic").expect("the disk has not failed");
+        });
+        assert_eq!(records.stored_bytes(RECORD), 0);
+        assert!(!part.exists() && !records.path(RECORD, "rec").exists());
+    }
+}
+
+#[test]
 fn restart_discards_incomplete_payload_and_damage_is_detected() {
     let dir = tempfile::tempdir().expect("temp dir");
     let records = open(dir.path(), None);
