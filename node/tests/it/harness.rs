@@ -275,6 +275,16 @@ impl PlaygroundFixture {
         last
     }
 
+    /// The storage nodes of a new cluster start to purge after a few seconds.
+    pub(crate) fn wait_until_purging(&self) {
+        for name in members(&self.status(), "storage").map(name_of) {
+            let log = self.data().join(format!("logs/{name}.log"));
+            let purging =
+                || std::fs::read_to_string(&log).expect("a log").contains("stage=Active").then_some(());
+            assert!(poll(DEFAULT_TIMEOUT, purging).is_some(), "{name} does not begin to purge");
+        }
+    }
+
     pub(crate) fn wait_until_ready(&self) {
         self.wait_until_ready_within(DEFAULT_TIMEOUT);
     }

@@ -389,6 +389,8 @@ fn assumptions_of_single_server_applications_hold_on_several_writers() {
     let [a, b, _] = &mut writers;
     check_plain_reads_of_a_doomed_transaction(a, b);
     check_children_beside_parent_updates(&mut writers);
+    // Until then, proposals have no parent checks (RFC 9).
+    cluster.wait_until_purging();
     check_large_insert_beside_parent_updates(&mut writers);
     check_consecutive_ids(&cluster, &mut writers);
 }

@@ -80,14 +80,6 @@ fn full_disks_fail_writes_quickly_allow_reads_and_recover() {
     assert_eq!(query_value(&mut connection, "SELECT COUNT(*) FROM journal WHERE id <= 51"), 51);
 }
 
-pub(super) fn wait_until_purging(cluster: &PlaygroundFixture) {
-    for name in members(&cluster.status(), "storage").map(name_of) {
-        let log = cluster.data().join(format!("logs/{name}.log"));
-        let purging = || std::fs::read_to_string(&log).expect("a log").contains("stage=Active").then_some(());
-        assert!(poll(DEFAULT_TIMEOUT, purging).is_some(), "{name} does not begin to purge");
-    }
-}
-
 /// Runs a command on a path, and returns the first number in the last line of its output.
 fn number(command: &[&str], path: &Path) -> u64 {
     let output = Command::new(command[0]).args(&command[1..]).arg(path).output().expect("it starts");
@@ -111,7 +103,7 @@ fn drop_and_truncate_work_on_full_disks_and_reclaim_space() {
         cluster.playground(&["start", name]);
         cluster.wait_until_ready();
     }
-    wait_until_purging(&cluster);
+    cluster.wait_until_purging();
     for (table, rows) in [("kept", 1), ("dropped", 100), ("truncated", 100)] {
         run(&mut connection, &format!("CREATE TABLE {table} (id INT PRIMARY KEY AUTO_INCREMENT, v BLOB)"));
         let values = vec!["(RANDOM_BYTES(1000))"; 100].join(",");
@@ -157,7 +149,7 @@ fn two_writers_that_insert_and_delete_the_same_purged_keys_never_both_succeed() 
     );
     let names: Vec<String> = members(&cluster.status(), "instances").map(name_of).collect();
     run(&mut cluster.connect(&names[0]), "CREATE TABLE tokens (id INT PRIMARY KEY, owner INT, KEY (owner))");
-    wait_until_purging(&cluster);
+    cluster.wait_until_purging();
     // Returns the number of rows that a writer inserted minus those that it deleted.
     let balance = |owner: usize| {
         let (mut connection, mut rows) = (cluster.connect(&names[owner]), 0);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use super::disk::{move_to_small_disk, wait_until_purging};
+use super::disk::move_to_small_disk;
 use crate::harness::{
     PlaygroundFixture, TestManifest, error_code, members, name_of, poll, query_value, run, sleep,
 };
@@ -157,7 +157,7 @@ impl FillPlan {
             cluster.playground(&["start", &name]);
             cluster.wait_until_ready();
         }
-        wait_until_purging(&cluster);
+        cluster.wait_until_purging();
         Some((cluster, disks))
     }
 
