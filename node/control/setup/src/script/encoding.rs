@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::ParseError;
-use super::splitter::Splitter;
+use super::splitter::{Splitter, Token};
 
 /// The server is not known yet, so the comments of every supported version count as statements.
 const LATEST_SERVER_VERSION: u32 = 80_499;
@@ -14,6 +14,7 @@ const OTHER_FORMATS: [(&[u8], &str); 3] = [
     (b"\xfe\xff", "the file is in UTF-16: save it as UTF-8"),
 ];
 const NOT_UTF8: &str = "this text is not UTF-8: if the file is in Windows-1252 or Latin-1, save it as UTF-8";
+const AMBIGUOUS_BACKSLASH: &str = "a string that is not UTF-8 cannot have a backslash in the SQL mode NO_BACKSLASH_ESCAPES: write it as X'...'";
 
 /// Returns the text of a script. A string that is not UTF-8, such as a binary value in a dump, becomes a hexadecimal
 /// literal, because the client library sends only text.
@@ -33,19 +34,20 @@ pub fn decode_script(bytes: Vec<u8>) -> Result<String, ParseError> {
     }
     let (mut text, mut copied) = (String::new(), 0);
     let mut splitter = Splitter::new(masked.trim_start_matches('\u{feff}'), LATEST_SERVER_VERSION);
+    let mut has_escapes = true;
     while let Some(statement) = splitter.next_statement()? {
+        has_escapes = backslash_escapes_after(&statement.tokens).unwrap_or(has_escapes);
         for token in statement.tokens {
             let start = token.text.as_ptr().addr() - masked.as_ptr().addr();
             let original = &bytes[start..start + token.text.len()];
             if original == token.text.as_bytes() {
                 continue;
             }
-            let [b'\'', content @ .., b'\''] = original else {
-                return Err(ParseError {
-                    line: 1 + masked[..start].matches('\n').count(),
-                    problem: NOT_UTF8,
-                });
-            };
+            let error = |problem| ParseError { line: 1 + masked[..start].matches('\n').count(), problem };
+            let [b'\'', content @ .., b'\''] = original else { return Err(error(NOT_UTF8)) };
+            if !has_escapes && content.contains(&b'\\') {
+                return Err(error(AMBIGUOUS_BACKSLASH));
+            }
             text.push_str(&masked[copied..start]);
             text.push_str(" X'");
             unescape(content).iter().for_each(|byte| _ = write!(text, "{byte:02X}"));
@@ -56,6 +58,16 @@ pub fn decode_script(bytes: Vec<u8>) -> Result<String, ParseError> {
         }
     }
     Ok(text + &masked[copied..])
+}
+
+/// For a statement that sets `sql_mode`, returns false if it names the mode `NO_BACKSLASH_ESCAPES`.
+fn backslash_escapes_after(statement: &[Token<'_>]) -> Option<bool> {
+    let is_assignment = |pair: &[Token<'_>]| {
+        pair[0].name().rsplit(['@', '.']).next() == Some("sql_mode") && pair[1].is_any(&["=", ":="])
+    };
+    let names_mode = |token: &Token<'_>| token.name().split(',').any(|mode| mode == "no_backslash_escapes");
+    (statement.first()?.is("SET") && statement.windows(2).any(is_assignment))
+        .then(|| !statement.iter().any(names_mode))
 }
 
 /// Returns the value of a string literal without its quotes.
@@ -92,6 +104,20 @@ mod tests {
         let script = b"-- caf\xe9's\nINSERT INTO t VALUES ('\xc3\xa9', _binary '\x9c\\0\\'''\\\\;\r\n');";
         let expected = "-- caf?'s\nINSERT INTO t VALUES ('é', _binary  X'9C0027275C3B0A'\n);";
         assert_eq!(decode(script).as_deref(), Ok(expected));
+    }
+
+    #[test]
+    fn backslash_in_a_binary_string_is_refused_while_it_is_no_escape() {
+        for mode in
+            ["SET sql_mode='NO_BACKSLASH_ESCAPES';", "SET @@SESSION.sql_mode = 'ANSI,no_backslash_escapes';"]
+        {
+            let script = |rest: &[u8]| decode(&[mode.as_bytes(), rest].concat());
+            assert_eq!(script(b"\nDO '\xff\\n'"), Err(format!("line 2: {AMBIGUOUS_BACKSLASH}")));
+            assert!(script(b"DO '\xff'").is_ok_and(|text| text.ends_with("X'FF'")));
+            // A dump restores the mode after each stored program.
+            let restored = script(b"/*!50003 SET sql_mode = @saved_sql_mode */; DO '\xff\\n'");
+            assert!(restored.is_ok_and(|text| text.ends_with("X'FF0A'")));
+        }
     }
 
     #[test]
