@@ -60,8 +60,11 @@ class Schedule:
         return list(self.definitions.parts.values())
 
     def expected_seconds(self, part: Part) -> int:
+        """A pass that was too slow for CI, for example on a busy host, must not keep the part out of CI for good."""
         result = self.results.get(part.name)
-        return result.seconds if result and result.has_passed else round(60 * part.minutes)
+        if result and result.has_passed and result.seconds <= PART_SECONDS_MAX:
+            return result.seconds
+        return round(60 * part.minutes)
 
     def last_finished(self, part: Part) -> dt.datetime:
         return self.results[part.name].finished if part.name in self.results else NEVER
@@ -83,7 +86,9 @@ class Schedule:
         result = self.results[part.name]
         if now - result.finished > RELEASE_AGE_MAX:
             return f"older than {RELEASE_AGE_MAX.days} days"
-        return f"not after {since}" if since and not is_ancestor(since, result.commit.removesuffix("+")) else None
+        if since and result.commit.endswith("+"):
+            return "passed with uncommitted changes"
+        return f"not after {since}" if since and not is_ancestor(since, result.commit) else None
 
     def commits_since_change(self, part: Part) -> int:
         """Returns -1 if the part has an uncommitted change."""
@@ -98,9 +103,10 @@ class Schedule:
         return sum(commit.timestamp > result.finished.timestamp() for commit in self.history)
 
     def is_overdue(self, part: Part) -> bool:
-        result = self.results.get(part.name)
-        age = self.commits_since_result(result) if result else self.commits_since_change(part)
-        return age > self.definitions.overdue_commits
+        """A part without a result has waited since the first commit that has any of its files."""
+        if result := self.results.get(part.name):
+            return self.commits_since_result(result) > self.definitions.overdue_commits
+        return any(commit.files & part.files for commit in self.history[self.definitions.overdue_commits + 1 :])
 
     def order_for_ci(self) -> list[Part]:
         parts = [part for part in self.parts if self.expected_seconds(part) <= PART_SECONDS_MAX]

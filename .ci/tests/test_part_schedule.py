@@ -87,6 +87,19 @@ class ScheduleTest(unittest.TestCase):
                 ran.append(name)
         assert ran == ["busy"] * OVERDUE_COMMITS + ["new", "long", "busy"]
 
+    def test_new_part_gets_a_turn_although_its_own_files_keep_changing(self):
+        project = Project(new=20, busy=20)
+        del project.results["new"]
+        for _ in range(OVERDUE_COMMITS + 1):
+            project.run("busy")
+            project.commit("busy", "new")
+        assert project.plan() == ["new"]
+
+    def test_one_slow_pass_does_not_exclude_a_part(self):
+        project = Project(slow=31)
+        project.minutes["slow"] = 20
+        assert project.plan() == ["slow"]
+
     def test_age_of_a_rebased_result_comes_from_its_time(self):
         project = Project(a=1)
         result = Result(has_passed=True, commit="rebased", finished=project.now, seconds=1, digest="1")

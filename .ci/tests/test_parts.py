@@ -169,6 +169,9 @@ class RepositoryTest(unittest.TestCase):
         assert self.saved("sql")[1] == self.git("rev-parse", "HEAD")[:8] + "+"
         self.commit({})
         assert self.parts("release")[:2] == (0, [])
+        # The uncommitted changes may have been others than those of the commit.
+        code, ran, _ = self.parts("release", "--since", "HEAD~")
+        assert (code, sorted(ran)) == (0, sorted(PARTS))
 
     def test_no_result_is_saved_if_the_files_change_during_the_run(self):
         self.commit({"src/sql": "echo true >src/sql_new; echo : >chart"})
