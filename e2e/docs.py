@@ -55,6 +55,7 @@ MASKS = [
     (r"borealis_watch_\w+", "borealis_watch_ID"),
     # A blue/green deployment.
     (r"(bgd|green)-\w+", r"\1-ID"),
+    (r" \(green is applying [^)]*\)", ""),
     (r"running 127\.0\.0\.1:\d{5}\b", "running ADDRESS"),
     (r"changelog\.\d+ and position \d+", "COORDINATES"),
     # The client gets 2006 or 2013, depending on whether it was sending or receiving.
