@@ -1,6 +1,8 @@
 //! The catalog as statements see it, backed by a cache that all sessions of an instance share.
 
 mod builtin_routines;
+mod cached_objects;
+mod foreign_key_index;
 pub(crate) mod rds_configuration;
 mod table_cache;
 
@@ -10,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_locks::RwLock;
+use node_locks::{Mutex, RwLock};
 use node_sql_catalog::accounts::{Accounts, EffectivePrivileges};
 use node_sql_catalog::catalog::{Catalog, ReferencingForeignKey, TableStats};
 use node_sql_catalog::context::{InstanceState, SessionContext};
@@ -32,7 +34,7 @@ use node_store_api::row_store::{
 };
 use node_tables::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
-    routines_ranges, scan_all, table_key, table_version_stamp, tables_range,
+    routines_ranges, scan_all, table_key, tables_range,
 };
 use node_tables::definition::{DatabaseDef, TableDef, TableState};
 use node_tables::encoding::decode_row;
@@ -42,9 +44,12 @@ use crate::auto_increment::largest_used_value;
 use crate::events::{decode_last_run, last_run_key};
 use crate::session::store::is_local_name;
 use crate::table_damage::TableDamage;
+use cached_objects::CachedCatalogObjects;
+use foreign_key_index::{ForeignKeyIndex, ReferencingForeignKeys, ReloadedTable, replace_child};
 use table_cache::TableDefinitionCache;
 
 pub(crate) use builtin_routines::is_unsupported_procedure;
+pub(crate) use cached_objects::UsedDatabases;
 
 /// Returns the definition of a system database, if `name` is one.
 fn system_database(name: &str) -> Option<DatabaseDef> {
@@ -57,28 +62,6 @@ fn system_database(name: &str) -> Option<DatabaseDef> {
         _ => None,
     };
     Some(DatabaseDef { name: name.to_owned(), collation: collation.unwrap_or_default() })
-}
-
-type ReferencingForeignKeys = Arc<Vec<ReferencingForeignKey>>;
-
-/// Cached catalog objects, valid for one catalog version.
-#[derive(Default)]
-struct CachedCatalogObjects {
-    version: u64,
-    databases: Option<Vec<DatabaseDef>>,
-    /// The table definitions of catalog key ranges, by the start of the range.
-    table_lists: HashMap<Key, Vec<Arc<TableDef>>>,
-    routines: HashMap<Key, Arc<CompiledRoutine>>,
-    /// Foreign keys, by the parent table that they reference. Those of all tables are loaded together.
-    children: Option<HashMap<(String, String), ReferencingForeignKeys>>,
-    /// Compiled triggers, by table id and version.
-    triggers: HashMap<u64, Arc<Vec<StoredProgram>>>,
-    /// The result of [`TableDamage::find`], by table id and version.
-    damage: HashMap<u64, Option<TableDamage>>,
-    accounts: Option<Arc<Accounts>>,
-    events: Option<Arc<Vec<EventDef>>>,
-    /// Effective privileges, by account and active roles.
-    privileges: HashMap<(AccountName, Vec<AccountName>), Arc<EffectivePrivileges>>,
 }
 
 /// The catalog cache shared by all sessions of an instance.
@@ -104,6 +87,7 @@ impl SchemaCache {
         SchemaView {
             cache: self.clone(),
             has_used_stored_objects: AtomicBool::new(false),
+            used_databases: None,
             freshness: ReadFreshness::Local,
             killed: Arc::default(),
             temporary_table_name: HashMap::new(),
@@ -119,6 +103,7 @@ impl SchemaCache {
         SchemaView {
             cache: self.clone(),
             has_used_stored_objects: AtomicBool::new(false),
+            used_databases: None,
             freshness: session.variables.required_read_freshness(false),
             killed: session.kill.flag(),
             temporary_table_name: session.temporary_tables.clone(),
@@ -129,13 +114,26 @@ impl SchemaCache {
         }
     }
 
-    /// Returns the current catalog version, and clears the cache if it belongs to another version.
+    /// Returns whether lookups in these databases still find what they found at an earlier catalog version.
+    pub(crate) fn is_unchanged_since(&self, version: u64, used: &UsedDatabases) -> bool {
+        self.refresh();
+        self.cached.read().is_unchanged_since(version, used)
+    }
+
+    /// Returns the current catalog version, and discards the cached objects that have changed up to it.
     fn refresh(&self) -> u64 {
         let version = self.store.catalog_version();
-        if self.cached.read().version != version {
-            let mut cached = self.cached.write();
-            if cached.version != version {
-                *cached = CachedCatalogObjects { version, ..CachedCatalogObjects::default() };
+        if self.cached.read().version >= version {
+            return version;
+        }
+        let mut cached = self.cached.write();
+        if cached.version < version {
+            if let Some(keys) = self.store.changes().changed_catalog_keys(cached.version, version) {
+                cached.version = version;
+                keys.iter().for_each(|key| cached.invalidate(key));
+                self.tables.evict(&keys);
+            } else {
+                *cached = CachedCatalogObjects::empty(version);
                 self.tables.evict_temporary_tables();
             }
         }
@@ -147,6 +145,8 @@ impl SchemaCache {
 pub(crate) struct SchemaView {
     cache: Arc<SchemaCache>,
     has_used_stored_objects: AtomicBool,
+    /// Set for a view with which a cached plan is made.
+    used_databases: Option<Mutex<UsedDatabases>>,
     freshness: ReadFreshness,
     killed: Arc<AtomicBool>,
     /// The session's temporary tables.
@@ -164,6 +164,28 @@ impl SchemaView {
     /// Returns whether a lookup has involved a table, a view, a routine or the grant tables.
     pub(crate) fn has_used_stored_objects(&self) -> bool {
         self.has_used_stored_objects.load(Ordering::Relaxed)
+    }
+
+    /// Returns a view that records in which databases it looks for objects.
+    pub(crate) fn recording_databases(self) -> Self {
+        Self { used_databases: Some(Mutex::default()), ..self }
+    }
+
+    /// Returns what [`Self::recording_databases`] has recorded.
+    pub(crate) fn take_used_databases(&self) -> UsedDatabases {
+        self.used_databases.as_ref().map(|used| std::mem::take(&mut *used.lock())).unwrap_or_default()
+    }
+
+    fn note_database(&self, name: &str) {
+        if let Some(mut used) = self.used_databases.as_ref().map(Mutex::lock)
+            && !used.names.iter().any(|known| known == name)
+        {
+            used.names.push(name.to_owned());
+        }
+    }
+
+    fn note_all_databases(&self) {
+        self.used_databases.iter().for_each(|used| used.lock().has_listed_all = true);
     }
 
     /// Returns a view without the session's temporary tables, so that the tables they shadow are visible.
@@ -230,6 +252,7 @@ impl SchemaView {
     }
 
     pub(crate) fn permanent_table_by_id(&self, id: u32) -> SqlResult<Option<Arc<TableDef>>> {
+        self.note_all_databases();
         Ok(self
             .load_table_definitions(&all_tables_range())?
             .into_iter()
@@ -240,12 +263,16 @@ impl SchemaView {
         if table.temporary.is_some() {
             return Ok(None);
         }
-        let (version, stamp) = (self.cache.refresh(), table_version_stamp(table));
-        if let Some(found) = self.cache.cached.read().damage.get(&stamp) {
+        let version = self.cache.refresh();
+        if let Some((table_version, found)) = self.cache.cached.read().damage.get(&table.id)
+            && *table_version == table.version
+        {
             return Ok(found.clone());
         }
         let damage = TableDamage::find(&mut *self.begin(ReadFreshness::Local)?, table)?;
-        self.update_cache(version, |cached| _ = cached.damage.insert(stamp, damage.clone()));
+        self.update_cache(version, |cached| {
+            _ = cached.damage.insert(table.id, (table.version, damage.clone()))
+        });
         Ok(damage)
     }
 
@@ -286,6 +313,7 @@ impl SchemaView {
 
     /// Returns the tables of a database that the session may see. `permanent_only` ignores temporary tables.
     fn visible_tables(&self, database: &str, permanent_only: bool) -> SqlResult<Vec<Arc<TableDef>>> {
+        self.note_database(database);
         let computed = system_tables::tables(database);
         let rights = self.session_privileges()?;
         if !computed.is_empty() {
@@ -342,6 +370,7 @@ impl SchemaView {
 
     /// Returns the stored routines of all databases, regardless of the session's privileges.
     fn stored_routines(&self) -> SqlResult<Vec<Routine>> {
+        self.note_all_databases();
         let mut all = Vec::new();
         for database in self.load_all::<DatabaseDef>(&databases_range())? {
             for range in routines_ranges(&database.name) {
@@ -349,6 +378,33 @@ impl SchemaView {
             }
         }
         Ok(all)
+    }
+
+    fn load_referencing_foreign_keys(&self, parent: &TableDef) -> SqlResult<ReferencingForeignKeys> {
+        let version = self.cache.refresh();
+        let cached = self.cache.cached.read().foreign_keys.as_ref().map(|index| index.get(parent));
+        let Some((mut keys, outdated)) = cached else {
+            let index = ForeignKeyIndex::new(self.load_table_definitions(&all_tables_range())?);
+            let (keys, _) = index.get(parent);
+            self.update_cache(version, |cached| cached.foreign_keys = Some(index));
+            return Ok(keys);
+        };
+        if outdated.is_empty() {
+            return Ok(keys);
+        }
+        let (mut txn, name, mut reloaded) =
+            (self.begin(ReadFreshness::Local)?, parent.table_name(), Vec::new());
+        txn.prefetch(&mut outdated.iter().map(|(key, _)| key))?;
+        for (key, outdated_at) in outdated {
+            let row = txn.get(&key, ReadMode::Snapshot)?;
+            let table = row.map(|row| self.cache.tables.read(&key, &row)).transpose()?;
+            replace_child(&mut keys, &name, &key, table.as_ref());
+            reloaded.push(ReloadedTable { key, outdated_at, table });
+        }
+        if let Some(index) = &mut self.cache.cached.write().foreign_keys {
+            reloaded.into_iter().for_each(|table| index.update(table));
+        }
+        Ok(keys)
     }
 
     /// Updates the shared cache with data that was read at catalog version `version`.
@@ -400,6 +456,7 @@ impl Catalog for SchemaView {
     }
 
     fn permanent_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
+        self.note_database(database);
         if let Some(computed) = system_tables::table(database, table) {
             if computed.database == "mysql" {
                 self.has_used_stored_objects.store(true, Ordering::Relaxed);
@@ -482,6 +539,7 @@ impl Catalog for SchemaView {
     }
 
     fn routine_definition(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Routine>> {
+        self.note_database(database);
         if let Some(builtin) = builtin_routines::routine(database, name, function) {
             return Ok(Some(builtin.routine.clone()));
         }
@@ -490,6 +548,7 @@ impl Catalog for SchemaView {
     }
 
     fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<CompiledRoutine>>> {
+        self.note_database(database);
         if let Some(builtin_routines) = builtin_routines::routine(database, name, function) {
             return Ok(Some(builtin_routines));
         }
@@ -522,10 +581,12 @@ impl Catalog for SchemaView {
     }
 
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
+        self.note_database(database);
         self.load_table_definitions(&tables_range(database))
     }
 
     fn definers(&self) -> SqlResult<HashMap<AccountName, &'static str>> {
+        self.note_all_databases();
         let mut all = HashMap::new();
         let mut add = |definer: &str, kind| _ = all.insert(AccountName::from_definer(definer), kind);
         for table in self.load_table_definitions(&all_tables_range())? {
@@ -538,6 +599,7 @@ impl Catalog for SchemaView {
     }
 
     fn events(&self) -> SqlResult<Arc<Vec<EventDef>>> {
+        self.note_all_databases();
         let version = self.cache.refresh();
         if let Some(events) = &self.cache.cached.read().events {
             return Ok(events.clone());
@@ -557,8 +619,9 @@ impl Catalog for SchemaView {
             return Ok(Arc::default());
         }
         let version = self.cache.refresh();
-        let stamp = table_version_stamp(table);
-        if let Some(found) = self.cache.cached.read().triggers.get(&stamp) {
+        if let Some((table_version, found)) = self.cache.cached.read().triggers.get(&table.id)
+            && *table_version == table.version
+        {
             return Ok(found.clone());
         }
         let programs = table.triggers.iter().map(|trigger| {
@@ -571,7 +634,7 @@ impl Catalog for SchemaView {
         });
         let programs = Arc::new(programs.collect::<SqlResult<Vec<StoredProgram>>>()?);
         self.update_cache(version, |cached| {
-            cached.triggers.insert(stamp, programs.clone());
+            cached.triggers.insert(table.id, (table.version, programs.clone()));
         });
         Ok(programs)
     }
@@ -580,29 +643,13 @@ impl Catalog for SchemaView {
         if table.temporary.is_some() {
             return Ok(Arc::default());
         }
-        let version = self.cache.refresh();
-        let name = (table.database.clone(), table.name.clone());
-        if let Some(all) = &self.cache.cached.read().children {
-            return Ok(all.get(&name).cloned().unwrap_or_default());
-        }
-        let mut all: HashMap<(String, String), Vec<ReferencingForeignKey>> = HashMap::new();
-        for table in self.load_table_definitions(&all_tables_range())? {
-            for (key, foreign) in table.foreign_keys.iter().enumerate() {
-                let parent = (foreign.parent_database.clone(), foreign.parent_table.clone());
-                all.entry(parent).or_default().push(ReferencingForeignKey { table: table.clone(), key });
-            }
-        }
-        // The order of the foreign keys decides how cascades run and which constraint an error names.
-        all.values_mut().for_each(|keys| {
-            keys.sort_by(|a, b| (&a.table.database, &a.key().name).cmp(&(&b.table.database, &b.key().name)));
-        });
-        let all: HashMap<_, _> = all.into_iter().map(|(name, keys)| (name, Arc::new(keys))).collect();
-        let found = all.get(&name).cloned().unwrap_or_default();
-        self.update_cache(version, |cached| cached.children = Some(all));
-        Ok(found)
+        let keys = self.load_referencing_foreign_keys(table)?;
+        keys.iter().for_each(|key| self.note_database(&key.table.database));
+        Ok(keys)
     }
 
     fn databases(&self) -> SqlResult<Vec<DatabaseDef>> {
+        self.note_all_databases();
         let version = self.cache.refresh();
         let cached = self.cache.cached.read().databases.clone();
         let rights = self.session_privileges()?;
@@ -625,6 +672,7 @@ impl Catalog for SchemaView {
     }
 
     fn database(&self, name: &str) -> SqlResult<Option<DatabaseDef>> {
+        self.note_database(name);
         match system_database(name) {
             Some(computed) => Ok(Some(computed)),
             None => self.load(&database_key(name)),

@@ -445,15 +445,16 @@ impl Session {
     /// Returns the plan for an SQL text, from the cache if it is still valid.
     fn plan_on_local_catalog(&mut self, sql: &str) -> SqlResult<Arc<CachedPlan>> {
         self.catalog_at_plan = self.store.catalog_version();
-        let made_for = {
+        let mut made_for = {
             let session = self.context.session.lock();
-            if let Some(plan) = self.plans.get(sql, self.catalog_at_plan, &session) {
+            if let Some(plan) = self.plans.get(sql, self.catalog_at_plan, &self.schema, &session) {
                 return Ok(plan);
             }
             PlanCacheDependencies::new(self.catalog_at_plan, &session)
         };
-        let view = self.schema_view();
+        let view = self.schema_view().recording_databases();
         let translated = translate_in_session(&self.context, sql, &view)?;
+        made_for.databases = view.take_used_databases();
         let selects = matches!(&translated.statement, Statement::Insert(insert) if matches!(insert.source, InsertSource::Select(_)));
         let counter = StatusCounter::for_statement(sql, selects);
         let digest = self.thread.as_ref().map(|_| Arc::new(self.statement_digest(sql)));

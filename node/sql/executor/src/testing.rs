@@ -15,6 +15,7 @@ use node_core::dead_ranges::DeadRanges;
 use node_core::locks::{AcquireResult, LockMode, LockOwner, LockTable};
 use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
 use node_locks::{Condvar, Mutex, RwLock};
+use node_store_api::changes::ChangeTracker;
 use node_store_api::keys::key_after;
 use node_store_api::row_store::{
     Isolation, Key, KeyRange, LockWait, ReadMode, RowStore, Savepoint, StoreError, StoreTxn, TxnOptions,
@@ -38,6 +39,7 @@ struct MemoryStoreState {
     counters: Mutex<HashMap<u32, u64>>,
     renumbered: Mutex<HashMap<u32, Option<u64>>>,
     catalog_version: AtomicU64,
+    changes: ChangeTracker,
     read_only: AtomicBool,
     /// Whether the store behaves like a cluster that includes a release without SERIALIZABLE.
     is_upgrading: AtomicBool,
@@ -212,6 +214,9 @@ impl RowStore for MemoryStore {
     fn catalog_version(&self) -> u64 {
         self.0.catalog_version.load(Ordering::SeqCst)
     }
+    fn changes(&self) -> &ChangeTracker {
+        &self.0.changes
+    }
     fn estimate_rows(&self, range: &KeyRange) -> Option<u64> {
         Some(self.count(range) as u64)
     }
@@ -373,15 +378,19 @@ impl MemoryTxn {
         }
         let time = store.now.load(Ordering::SeqCst) + 1;
         let mut versions = store.versions.write();
-        let mut catalog = false;
+        let keys: Vec<Key> = self.own.keys().cloned().collect();
         for (key, value) in std::mem::take(&mut self.own) {
-            catalog |= key < catalog_end();
             versions.entry(key).or_default().push((time, value));
         }
+        store.changes.count_writes(keys.iter());
         drop(versions);
         store.now.store(time, Ordering::SeqCst);
-        if catalog {
-            store.catalog_version.fetch_add(1, Ordering::SeqCst);
+        store.changes.count_writes(keys.iter());
+        let catalog_keys = &keys[..keys.partition_point(|key| *key < catalog_end())];
+        if !catalog_keys.is_empty() {
+            let version = store.catalog_version.load(Ordering::SeqCst) + 1;
+            store.changes.record_catalog_change(version, Some(catalog_keys.iter()));
+            store.catalog_version.store(version, Ordering::SeqCst);
         }
         failure.map_or(Ok(()), |(error, _)| Err(error))
     }

@@ -48,12 +48,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use node_core::cache::{Cache, CacheApplyOutcome, CacheStats};
-use node_core::ids::{VersionVector, WriterSlot};
+use node_core::ids::{Key, VersionVector, WriterSlot};
 use node_core::quorum::ClusterMode;
-use node_core::txn::Txn;
+use node_core::txn::{KeyRange, SharedTxn, Txn};
 use node_core::wire::ChangeFeedItem;
 use node_locks::runtime;
 use node_locks::{Condvar, Mutex, RwLock, memory_budget};
+use node_store_api::changes::ChangeTracker;
 use node_store_api::lock_watch::LockRowWatches;
 
 use self::auto_increment::AutoIncrementCounters;
@@ -162,6 +163,7 @@ pub struct Engine {
     catalog_version: AtomicU64,
     /// Set while a catalog change is being published and `catalog_version` does not include it yet.
     publishing_catalog: AtomicBool,
+    changes: ChangeTracker,
     /// Serializes changes to the applied position.
     applying: Mutex<()>,
     undecided: UndecidedCommits,
@@ -205,6 +207,7 @@ impl Engine {
             reset_count: AtomicU64::new(0),
             catalog_version: AtomicU64::new(1),
             publishing_catalog: AtomicBool::new(false),
+            changes: ChangeTracker::default(),
             applying: Mutex::new(()),
             undecided: UndecidedCommits::new(),
             transactions_bytes: AtomicUsize::new(0),
@@ -296,6 +299,7 @@ impl Engine {
             // Publish the change count first. A scan that takes its lock too late to be notified then finds a
             // new count, and reads the rows again.
             self.cache_change_count.store(cache.change_count(), Ordering::Release);
+            self.count_changes(&new);
             // Notify lock holders before the new rows become readable. If a commit changed a row that a
             // transaction has locked, that transaction must learn that it has to abort no later than when it
             // reads another row of the same commit.
@@ -311,13 +315,32 @@ impl Engine {
         // The guard is kept until the commits are visible, so that a rank includes both or neither.
         let mut outbox = self.outbox.lock();
         outbox.on_commits(&new);
-        let mut writes = new.iter().flat_map(|txn| &txn.writes);
-        let mut ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
-        if !writes.any(|write| is_catalog_key(&write.key)) && !ranges.any(|of| is_catalog_key(&of.first)) {
-            return self.snapshots.publish(&applied);
+        self.publish(&new, &applied);
+        self.count_changes(&new);
+    }
+
+    fn count_changes(&self, commits: &[&SharedTxn]) {
+        for txn in commits {
+            self.changes.count_writes(txn.writes.iter().map(|write| &write.key));
+            unloaded_ranges(txn).for_each(|range| self.changes.count_range(&range.first..=&range.last));
         }
+    }
+
+    /// Makes applied commits visible to new snapshots.
+    fn publish(&self, commits: &[&SharedTxn], applied: &VersionVector) {
+        // The catalog's keys sort first.
+        let catalog_keys = commits
+            .iter()
+            .flat_map(|txn| txn.writes.iter().map(|write| &write.key).take_while(|key| is_catalog_key(key)));
+        let has_unknown_keys =
+            commits.iter().flat_map(|txn| unloaded_ranges(txn)).any(|range| is_catalog_key(&range.first));
+        if !has_unknown_keys && catalog_keys.clone().next().is_none() {
+            return self.snapshots.publish(applied);
+        }
+        let version = self.catalog_version.load(Ordering::Acquire) + 1;
+        self.changes.record_catalog_change(version, (!has_unknown_keys).then_some(catalog_keys));
         self.publishing_catalog.store(true, Ordering::SeqCst);
-        self.snapshots.publish(&applied);
+        self.snapshots.publish(applied);
         // Increment the catalog version after publishing the rows, so that a session that sees the new
         // version also sees the new rows.
         self.catalog_version.fetch_add(1, Ordering::Release);
@@ -337,6 +360,7 @@ impl Engine {
         }
         let applied = self.update_cache(|cache| {
             cache.reset(at);
+            self.changes.count_unknown_writes();
             cache.applied().clone()
         });
         if missed {
@@ -350,6 +374,9 @@ impl Engine {
         } else {
             self.snapshots.publish(&applied);
         }
+        self.changes.count_unknown_writes();
+        let version = self.catalog_version.load(Ordering::Acquire) + 1;
+        self.changes.record_catalog_change(version, None::<std::iter::Empty<&Key>>);
         self.catalog_version.fetch_add(1, Ordering::Release);
     }
 
@@ -440,6 +467,11 @@ impl Engine {
         self.cache_change_count.store(cache.change_count(), Ordering::Release);
         result
     }
+}
+
+/// Returns ranges that contain the written keys of a large commit, if this instance does not have the keys.
+fn unloaded_ranges(txn: &Txn) -> impl Iterator<Item = &KeyRange> {
+    txn.bulk.iter().filter(|_| txn.writes.is_empty()).flat_map(|bulk| &bulk.ranges)
 }
 
 /// Returns whether the key belongs to the catalog, which has table id 0.

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use bytes::Bytes;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
+use node_store_api::changes::ChangeTracker;
 use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
     WriteConflict,
@@ -124,6 +125,10 @@ impl RowStore for EngineStore {
 
     fn catalog_version(&self) -> u64 {
         self.engine.catalog_version()
+    }
+
+    fn changes(&self) -> &ChangeTracker {
+        &self.engine.changes
     }
 
     fn estimate_rows(&self, range: &KeyRange) -> Option<u64> {

@@ -16,6 +16,8 @@ use node_error_codes::{
 use node_sql_types::error::SqlError;
 use node_sql_types::isolation::IsolationLevel;
 
+use crate::changes::ChangeTracker;
+
 /// The encoded key of a row or index entry. It starts as [`crate::keys`] describes.
 pub type Key = Bytes;
 
@@ -434,6 +436,8 @@ pub trait RowStore: Send + Sync + 'static {
     /// Returns a counter that increases whenever this instance applies a change to a catalog key.
     /// Caches of table definitions and plans use it for invalidation.
     fn catalog_version(&self) -> u64;
+    /// Returns which tables and catalog rows the applied commits have written.
+    fn changes(&self) -> &ChangeTracker;
     /// Returns a rough estimate of the rows in a range, for query planning.
     fn estimate_rows(&self, range: &KeyRange) -> Option<u64>;
     /// Returns whether all of a range is cached. If not, estimates and samples describe only the cached part.

@@ -29,7 +29,7 @@ const KIND_FORWARDING_ENDPOINT: u8 = 14;
 const KIND_RDS_CONFIGURATION: u8 = 20;
 const KIND_VOLUME_SETTINGS: u8 = 21;
 const KIND_FAULT_RULES: u8 = 22;
-// Kind 23 is `node_core::dead_ranges::MARKER_PREFIX`.
+const KIND_DEAD_RANGE: u8 = node_core::dead_ranges::MARKER_PREFIX[4];
 const KIND_BINARY_LOG: u8 = 24;
 
 const SCAN_BATCH_ROWS: usize = 200;
@@ -60,6 +60,49 @@ pub fn catalog_row_owner(key: &[u8]) -> Option<CatalogRowOwner<'_>> {
             rest.first_chunk().map(|id| CatalogRowOwner::Id(u32::from_be_bytes(*id)))
         }
         _ => None,
+    }
+}
+
+/// What a change of a catalog row can affect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CatalogRowKind<'a> {
+    Database(&'a str),
+    /// A table or a view.
+    Table {
+        database: &'a str,
+    },
+    Routine {
+        database: &'a str,
+    },
+    Event {
+        database: &'a str,
+    },
+    /// Keys of this table are scheduled for deletion, or are dead.
+    DeletedKeys {
+        table: u32,
+    },
+    /// No definition or plan depends on the row.
+    Bookkeeping,
+    /// Anything may depend on the row, as on an account.
+    Global,
+}
+
+/// Classifies a catalog key. A kind that is not listed counts as global.
+pub fn catalog_row_kind(key: &[u8]) -> CatalogRowKind<'_> {
+    let [0, 0, 0, 0, kind, rest @ ..] = key else { return CatalogRowKind::Global };
+    let database = rest.split(|byte| *byte == 0).next().and_then(|name| str::from_utf8(name).ok());
+    match (*kind, database, rest.first_chunk()) {
+        (KIND_DATABASE, Some(name), _) => CatalogRowKind::Database(name),
+        (KIND_TABLE, Some(database), _) => CatalogRowKind::Table { database },
+        (KIND_PROCEDURE | KIND_FUNCTION, Some(database), _) => CatalogRowKind::Routine { database },
+        (KIND_EVENT, Some(database), _) => CatalogRowKind::Event { database },
+        (KIND_GARBAGE | KIND_DEAD_RANGE, _, Some(id)) => {
+            CatalogRowKind::DeletedKeys { table: u32::from_be_bytes(*id) }
+        }
+        (KIND_NEXT_TABLE_ID | KIND_PENDING | KIND_TEMPORARY | KIND_FAULT_RULES, ..) => {
+            CatalogRowKind::Bookkeeping
+        }
+        _ => CatalogRowKind::Global,
     }
 }
 

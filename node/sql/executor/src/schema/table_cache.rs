@@ -65,6 +65,12 @@ impl TableDefinitionCache {
         Ok(tables)
     }
 
+    /// Evicts the definitions under changed catalog keys.
+    pub(super) fn evict(&self, keys: &[Key]) {
+        let mut all = self.by_row.write();
+        keys.iter().for_each(|key| _ = all.remove(key));
+    }
+
     /// Evicts the definitions of temporary tables, which would otherwise stay cached until all definitions
     /// are next read.
     pub(super) fn evict_temporary_tables(&self) {

@@ -1,6 +1,7 @@
 //! A session's plan cache. A repeated SQL text is neither parsed nor translated again.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use foldhash::HashMap;
 use node_locks::Mutex;
@@ -11,6 +12,8 @@ use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_types::accounts::AccountName;
 use node_sql_types::sql_mode::SqlMode;
+
+use crate::schema::{SchemaCache, UsedDatabases};
 
 /// Maximum number of cached plans, and maximum length of a cached text. Long texts contain literal values and
 /// rarely repeat.
@@ -31,8 +34,12 @@ pub(super) struct CachedPlan {
 
 /// The session and catalog state for which a plan is valid.
 pub(super) struct PlanCacheDependencies {
-    /// The catalog version.
+    /// The catalog version at which the plan was made.
     pub(super) catalog: u64,
+    /// The last catalog version at which the plan was found to be valid.
+    checked_at: AtomicU64,
+    /// The databases whose changes invalidate the plan.
+    pub(super) databases: UsedDatabases,
     /// The account and the roles whose privileges were checked.
     account: AccountName,
     roles: Vec<AccountName>,
@@ -47,11 +54,22 @@ impl PlanCacheDependencies {
     pub(super) fn new(catalog: u64, session: &SessionState) -> Self {
         let (database, sql_mode) = (session.database.clone(), session.variables.sql_mode());
         let (account, roles) = (session.account.clone(), session.roles.clone());
-        Self { catalog, account, roles, database, sql_mode, variables: session.variables.plan_generation() }
+        let (checked_at, databases) = (catalog.into(), UsedDatabases::default());
+        let variables = session.variables.plan_generation();
+        Self { catalog, checked_at, databases, account, roles, database, sql_mode, variables }
     }
-    fn matches(&self, catalog: u64, session: &SessionState) -> bool {
-        self.catalog == catalog
-            && self.account == session.account
+    fn matches_catalog(&self, version: u64, schema: &SchemaCache) -> bool {
+        if self.checked_at.load(Ordering::Relaxed) == version {
+            return true;
+        }
+        let is_valid = schema.is_unchanged_since(self.catalog, &self.databases);
+        if is_valid {
+            self.checked_at.store(version, Ordering::Relaxed);
+        }
+        is_valid
+    }
+    fn matches_session(&self, session: &SessionState) -> bool {
+        self.account == session.account
             && self.roles == session.roles
             && self.database == session.database
             && self.sql_mode == session.variables.sql_mode()
@@ -66,12 +84,20 @@ pub(super) struct PlanCache {
 }
 
 impl PlanCache {
-    pub(super) fn get(&self, sql: &str, catalog: u64, session: &SessionState) -> Option<Arc<CachedPlan>> {
+    pub(super) fn get(
+        &self,
+        sql: &str,
+        catalog: u64,
+        schema: &SchemaCache,
+        session: &SessionState,
+    ) -> Option<Arc<CachedPlan>> {
         if sql.len() > TEXT_BYTES_MAX {
             // Avoid hashing long texts, such as the statements of a dump.
             return None;
         }
-        self.by_text.get(sql).filter(|plan| plan.validity.matches(catalog, session)).cloned()
+        let plan = self.by_text.get(sql)?;
+        (plan.validity.matches_session(session) && plan.validity.matches_catalog(catalog, schema))
+            .then(|| plan.clone())
     }
     pub(super) fn put(&mut self, sql: &str, plan: Arc<CachedPlan>) {
         if sql.len() > TEXT_BYTES_MAX {

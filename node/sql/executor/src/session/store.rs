@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use bytes::Bytes;
 use node_locks::Mutex;
 use node_sql_types::error::SqlResult;
+use node_store_api::changes::ChangeTracker;
 use node_store_api::keys::{index_range, table_range};
 use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, Key, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
@@ -200,6 +201,9 @@ impl RowStore for SessionStore {
     }
     fn catalog_version(&self) -> u64 {
         self.volume.catalog_version()
+    }
+    fn changes(&self) -> &ChangeTracker {
+        self.volume.changes()
     }
     fn estimate_rows(&self, range: &KeyRange) -> Option<u64> {
         if !is_local_key(&range.start) {
