@@ -44,6 +44,8 @@ pub trait Catalog {
     fn permanent_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
     /// Returns the stored tables of a database, regardless of the session's privileges.
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
+    /// Returns the stored routines of a database, regardless of the session's privileges.
+    fn all_routines(&self, database: &str) -> SqlResult<Vec<Routine>>;
     /// Returns the accounts that are the DEFINER of some object, each with the kind of one such object, such
     /// as "a view".
     fn definers(&self) -> SqlResult<std::collections::HashMap<AccountName, &'static str>>;

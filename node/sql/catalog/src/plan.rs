@@ -31,7 +31,7 @@ use crate::parameters::ParameterContext;
 use crate::session::user_variable_type::UserVariableType;
 
 pub use binary_log::BinaryLogChange;
-pub use ddl::{CreateTableSelect, Ddl, EventChange, ScheduleSpec};
+pub use ddl::{CreateTableSelect, Ddl, EventChange, ScheduleSpec, Template, TemplateProgram};
 pub use explain::{ExplainStatement, ExplainTable};
 pub use maintenance::{ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange};
 

@@ -19,6 +19,7 @@ mod rebuild;
 mod recovery;
 mod replica_metadata;
 mod stored_programs;
+mod templates;
 mod type_change;
 mod upgrade;
 mod volume_settings;
@@ -56,6 +57,7 @@ use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
 pub(crate) use foreign_keys::renames_any_column;
+pub(crate) use templates::KnownCopies;
 pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.
@@ -84,6 +86,7 @@ pub(crate) struct DdlExecutor<'a> {
     /// statement.
     pub(crate) engine: &'a QueryEngine,
     pub(crate) catalog: &'a dyn Catalog,
+    pub(crate) known_copies: &'a KnownCopies,
     /// When creating a temporary table: its internal name in the catalog.
     pub(crate) temporary: Option<String>,
     /// Whether the statement changes a temporary table that the session keeps in memory.
@@ -139,6 +142,11 @@ impl<'a> DdlExecutor<'a> {
                 self.create_database(name, *if_not_exists, *collation)?;
                 return Ok(1);
             }
+            Ddl::CopyDatabase { name, template, if_not_exists } => {
+                self.copy_database(name, template, *if_not_exists)?;
+                return Ok(1);
+            }
+            Ddl::ResetDatabase { name, template } => self.reset_database(name, template)?,
             Ddl::AlterDatabase { name, collation } => {
                 self.final_transaction(|executor, txn| {
                     let key = database_key(name);
@@ -252,7 +260,7 @@ impl<'a> DdlExecutor<'a> {
             if txn.lock(&key, executor.wait)?.is_some() {
                 return Ok(true);
             }
-            let database = DatabaseDef { name: name.to_owned(), collation };
+            let database = DatabaseDef { name: name.to_owned(), collation, template: None };
             executor.require_format_support(database.format_version())?;
             txn.put(key, encode_with_format(database.format_version(), 1, &database)?)?;
             Ok(false)
@@ -282,10 +290,7 @@ impl<'a> DdlExecutor<'a> {
                     txn.seal(key, None)?;
                 }
             }
-            for (key, row) in scan_all(txn, &events_range(name), ReadMode::Update)? {
-                txn.delete(last_run_key(name, &decode::<EventDef>(&row)?.name))?;
-                txn.delete(key)?;
-            }
+            drop_events(txn, name)?;
             for range in routines_ranges(name) {
                 for (key, _) in scan_all(txn, &range, ReadMode::Update)? {
                     txn.delete(key)?;
@@ -550,6 +555,14 @@ impl<'a> DdlExecutor<'a> {
     fn read_definition(&self, name: &TableName) -> SqlResult<TableDef> {
         self.catalog_session().read_definition(name)
     }
+}
+
+fn drop_events(txn: &mut dyn StoreTxn, database: &str) -> SqlResult<()> {
+    for (key, row) in scan_all(txn, &events_range(database), ReadMode::Update)? {
+        txn.delete(last_run_key(database, &decode::<EventDef>(&row)?.name))?;
+        txn.delete(key)?;
+    }
+    Ok(())
 }
 
 fn referenced_table_error(parent: &str, child: &TableDef, key: &ForeignKey) -> SqlError {

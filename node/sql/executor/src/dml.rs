@@ -32,7 +32,7 @@ use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, DateTime};
 use node_sql_types::time_zone::{SqlTimeZone, unambiguous_timestamp};
 use node_sql_types::types::{ColumnType, Value};
-use node_store_api::row_store::{Key, LockWait, RowStore};
+use node_store_api::row_store::{HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, RowStore};
 use node_tables::column_conversion::{
     ColumnConverter, auto_increment_value, convert_silently, implicit_default, invalid_enum_value,
     parse_default_literal,
@@ -252,6 +252,13 @@ impl<'a> DmlExecutor<'a> {
         }
         self.engine.lock_table(table, MetadataLockMode::Write)?;
         self.store.reset_auto_increment_if_altered(table.id, table.auto_increment_resets);
+        if table.primary().is_none() && table.temporary.is_none() {
+            // RESET DATABASE can restore rows whose numbers are above this instance's counter.
+            self.store.reset_auto_increment_if_altered(
+                table.id | HIDDEN_ROW_COUNTER_FLAG,
+                table.auto_increment_resets,
+            );
+        }
         self.check_definition_at_commit(
             table,
             table.state == TableState::ReadOnly || table.needs_index_rebuild(),

@@ -41,6 +41,7 @@ use node_tables::encoding::decode_row;
 use serde::Deserialize;
 
 use crate::auto_increment::largest_used_value;
+use crate::ddl::KnownCopies;
 use crate::events::{decode_last_run, last_run_key};
 use crate::session::store::is_local_name;
 use crate::table_damage::TableDamage;
@@ -61,7 +62,7 @@ fn system_database(name: &str) -> Option<DatabaseDef> {
         "information_schema" | "mysql" => Collation::by_name("utf8mb3_general_ci"),
         _ => None,
     };
-    Some(DatabaseDef { name: name.to_owned(), collation: collation.unwrap_or_default() })
+    Some(DatabaseDef { name: name.to_owned(), collation: collation.unwrap_or_default(), template: None })
 }
 
 /// The catalog cache shared by all sessions of an instance.
@@ -70,11 +71,13 @@ pub(crate) struct SchemaCache {
     instance: Arc<InstanceState>,
     cached: RwLock<CachedCatalogObjects>,
     tables: TableDefinitionCache,
+    pub(crate) known_copies: KnownCopies,
 }
 
 impl SchemaCache {
     pub(crate) fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
-        Self { store, instance, cached: RwLock::default(), tables: TableDefinitionCache::default() }
+        let (tables, known_copies) = Default::default();
+        Self { store, instance, cached: RwLock::default(), tables, known_copies }
     }
     /// Clears the cached accounts and privileges. Call this after the administrator account changes.
     pub(crate) fn invalidate_accounts(&self) {
@@ -373,9 +376,7 @@ impl SchemaView {
         self.note_all_databases();
         let mut all = Vec::new();
         for database in self.load_all::<DatabaseDef>(&databases_range())? {
-            for range in routines_ranges(&database.name) {
-                all.extend(self.load_all::<Routine>(&range)?);
-            }
+            all.extend(self.all_routines(&database.name)?);
         }
         Ok(all)
     }
@@ -583,6 +584,12 @@ impl Catalog for SchemaView {
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
         self.note_database(database);
         self.load_table_definitions(&tables_range(database))
+    }
+
+    fn all_routines(&self, database: &str) -> SqlResult<Vec<Routine>> {
+        self.note_database(database);
+        let [procedures, functions] = routines_ranges(database).map(|range| self.load_all(&range));
+        Ok([procedures?, functions?].concat())
     }
 
     fn definers(&self) -> SqlResult<HashMap<AccountName, &'static str>> {

@@ -24,6 +24,8 @@ fn commits(statement: &Statement) -> bool {
         | Statement::AlterTable(..)
         | Statement::ChangeIndex(..)
         | Statement::CreateDatabase { .. }
+        | Statement::CopyDatabase { .. }
+        | Statement::ResetDatabase(_)
         | Statement::CreateRoutine { .. }
         | Statement::CreateTrigger { .. }
         | Statement::CreateView(_)

@@ -9,6 +9,7 @@
 mod access_tracking;
 mod accounts;
 mod statements;
+mod templates;
 mod variables;
 
 use std::sync::Arc;

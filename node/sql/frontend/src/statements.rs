@@ -122,6 +122,10 @@ impl Binder<'_> {
                 let collation = collation.resolve()?.unwrap_or(self.ctx.session.variables.server_collation());
                 Statement::Ddl(Ddl::CreateDatabase { name, if_not_exists, collation })
             }
+            Ast::CopyDatabase { name, template, if_not_exists } => {
+                Statement::Ddl(self.bind_copy_database(name, &template, if_not_exists)?)
+            }
+            Ast::ResetDatabase(name) => Statement::Ddl(self.bind_reset_database(name)?),
             Ast::CreateTable(create) => Statement::Ddl(self.bind_create_table(*create)?),
             Ast::CreateTableLike { name, like, if_not_exists, temporary } => {
                 Statement::Ddl(self.bind_create_table_like(&name, &like, if_not_exists, temporary)?)

@@ -159,6 +159,8 @@ fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Stat
         | Statement::Event { .. }
         | Statement::AlterDatabase(..)
         | Statement::CreateDatabase { .. }
+        | Statement::CopyDatabase { .. }
+        | Statement::ResetDatabase(_)
         | Statement::CreateTable(_)
         | Statement::CreateTableLike { .. }
         | Statement::CreateView(_)

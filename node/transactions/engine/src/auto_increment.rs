@@ -71,6 +71,13 @@ impl AutoIncrementCounters {
         sequence.loaded.then_some(sequence.last)
     }
 
+    /// Returns the largest value allocated or observed, or `None` if there is none.
+    pub(super) fn peek(&self, table: u32) -> Option<u64> {
+        let known = self.tables.lock().get(&table).cloned()?;
+        let sequence = known.lock();
+        (sequence.loaded || sequence.last > 0).then_some(sequence.last)
+    }
+
     /// Makes reserved values available again, unless later ones have been reserved since.
     pub(super) fn unreserve(&self, table: u32, first: u64, count: u64) {
         let table = self.counter_for_table(table);

@@ -119,6 +119,10 @@ impl RowStore for EngineStore {
         self.engine.auto_increment.last(table)
     }
 
+    fn peek_auto_increment(&self, table: u32) -> Option<u64> {
+        self.engine.auto_increment.peek(table)
+    }
+
     fn auto_increment_step(&self) -> (u64, u64) {
         self.engine.auto_increment.step()
     }

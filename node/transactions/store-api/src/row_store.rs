@@ -417,6 +417,10 @@ pub trait RowStore: Send + Sync + 'static {
     /// Returns the largest AUTO_INCREMENT value allocated or seen for a table, or `None` if none was
     /// requested.
     fn last_auto_increment(&self, table: u32) -> Option<u64>;
+    /// Like [`RowStore::last_auto_increment`], but also if the counter has only seen explicit values.
+    fn peek_auto_increment(&self, table: u32) -> Option<u64> {
+        self.last_auto_increment(table)
+    }
     /// Returns `(auto_increment_increment, auto_increment_offset)`: `(1, 1)`, or `(16, ordinal + 1)` in
     /// multi-master mode.
     fn auto_increment_step(&self) -> (u64, u64);

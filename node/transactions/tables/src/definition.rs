@@ -337,6 +337,9 @@ pub struct DatabaseDef {
     pub name: String,
     /// Default collation for new tables.
     pub collation: Collation,
+    /// The database that this one was copied from, and to which RESET DATABASE returns it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
 }
 
 impl DatabaseDef {

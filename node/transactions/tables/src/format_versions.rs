@@ -8,7 +8,7 @@
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
 //! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], [`DEAD_RANGES`] and the [`BINARY_LOG`] |
 //! | 6 | inbound [`REPLICATION`] and blue/green deployments |
-//! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log |
+//! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log, [`TEMPLATES`] and [`DATABASE_FAULT_RULES`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -55,6 +55,10 @@ pub const BINARY_LOG: u8 = 5;
 pub const REPLICATION: u8 = 6;
 /// The format version whose binary log keeps the server ID and the GTID of a replicated transaction.
 pub const SOURCE_IDENTITY: u8 = 7;
+/// The format version whose instances renumber the rows of a table without a primary key after RESET DATABASE.
+pub const TEMPLATES: u8 = 7;
+/// The format version whose instances limit a fault rule to its database.
+pub const DATABASE_FAULT_RULES: u8 = 7;
 /// The highest format version that this build can read.
 pub const MAX_SUPPORTED: u8 = SOURCE_IDENTITY;
 

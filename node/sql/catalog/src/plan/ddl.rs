@@ -1,5 +1,7 @@
 //! Plans of schema changes.
 
+use std::collections::BTreeSet;
+
 use node_sql_parser::ast::{AccountChange, AlterAction, EventSpec, InsertKind};
 use node_sql_types::collation::Collation;
 use node_sql_types::schema::TableName;
@@ -17,12 +19,38 @@ pub struct CreateTableSelect {
     pub query: Query,
 }
 
+/// The kinds of objects in a template that run with their definer's privileges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TemplateProgram {
+    View,
+    Trigger,
+    Routine,
+}
+
+/// A database that the account may copy.
+#[derive(Clone, Debug)]
+pub struct Template {
+    pub name: String,
+    /// The kinds and definers for which the account's privileges have been checked.
+    pub programs: BTreeSet<(TemplateProgram, String)>,
+}
+
 #[derive(Clone, Debug)]
 pub enum Ddl {
     CreateDatabase {
         name: String,
         if_not_exists: bool,
         collation: Collation,
+    },
+    /// CREATE DATABASE … FROM TEMPLATE.
+    CopyDatabase {
+        name: String,
+        template: Template,
+        if_not_exists: bool,
+    },
+    ResetDatabase {
+        name: String,
+        template: Template,
     },
     AlterDatabase {
         name: String,

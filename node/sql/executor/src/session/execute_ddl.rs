@@ -195,6 +195,7 @@ impl Session {
             zone,
             engine: &self.engine,
             catalog: &view,
+            known_copies: &self.schema.known_copies,
             temporary: None,
             is_local: false,
             has_garbage: false,

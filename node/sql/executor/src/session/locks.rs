@@ -374,6 +374,8 @@ impl Session {
         match ddl {
             Ddl::CreateDatabase { .. }
             | Ddl::AlterDatabase { .. }
+            | Ddl::CopyDatabase { .. }
+            | Ddl::ResetDatabase { .. }
             | Ddl::DropDatabase { .. }
             | Ddl::CreateView { .. }
             | Ddl::DropView { .. }

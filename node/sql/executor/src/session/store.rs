@@ -190,6 +190,13 @@ impl RowStore for SessionStore {
         }
         self.local.lock().next_values.get(&table).map(|next| next - 1)
     }
+    fn peek_auto_increment(&self, table: u32) -> Option<u64> {
+        if is_local_counter(table) {
+            self.last_auto_increment(table)
+        } else {
+            self.volume.peek_auto_increment(table)
+        }
+    }
     fn auto_increment_step(&self) -> (u64, u64) {
         self.volume.auto_increment_step()
     }

@@ -81,6 +81,11 @@ impl Binder<'_> {
                 principal()?.require_on_routine(Privileges::EXECUTE, &database, &name, false)
             }
             Ast::CreateDatabase { name, .. } => principal()?.require_on_database(Privileges::CREATE, name),
+            // The binder checks the privileges on the template and for its stored programs.
+            Ast::CopyDatabase { name, .. } => {
+                principal()?.require_on_database(Privileges::CREATE.union(Privileges::INSERT), name)
+            }
+            Ast::ResetDatabase(name) => principal()?.require_on_database(Privileges::DROP, name),
             Ast::AlterDatabase(name, _) => {
                 principal()?.require_on_database(Privileges::ALTER, &self.resolve_database(name.as_deref())?)
             }
@@ -285,6 +290,8 @@ impl Binder<'_> {
             ),
             Ddl::Accounts(change) => self.authorize_accounts(principal, change),
             Ddl::CreateDatabase { .. }
+            | Ddl::CopyDatabase { .. }
+            | Ddl::ResetDatabase { .. }
             | Ddl::AlterDatabase { .. }
             | Ddl::CreateTable { .. }
             | Ddl::CreateTableLike { .. }

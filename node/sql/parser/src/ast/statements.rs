@@ -298,6 +298,13 @@ pub enum Statement {
         if_not_exists: bool,
         collation: CollationSpec,
     },
+    /// CREATE DATABASE … FROM TEMPLATE.
+    CopyDatabase {
+        name: String,
+        template: String,
+        if_not_exists: bool,
+    },
+    ResetDatabase(String),
     CreateTable(Box<CreateTable>),
     CreateTableLike {
         name: QualifiedName,

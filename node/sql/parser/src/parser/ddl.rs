@@ -76,7 +76,11 @@ impl Parser<'_> {
     pub(crate) fn parse_create(&mut self) -> SqlResult<Statement> {
         if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
-            let (name, collation) = (self.parse_folded_identifier()?, self.parse_database_options()?);
+            let name = self.parse_folded_identifier()?;
+            if let Some(template) = self.parse_if_keyword("FROM TEMPLATE", Self::parse_folded_identifier)? {
+                return Ok(Statement::CopyDatabase { name, template, if_not_exists });
+            }
+            let collation = self.parse_database_options()?;
             return Ok(Statement::CreateDatabase { name, if_not_exists, collation });
         }
         if self.is_any_keyword(&["UNIQUE", "INDEX", "FULLTEXT", "SPATIAL"]) {

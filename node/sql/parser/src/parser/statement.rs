@@ -89,6 +89,10 @@ impl Parser<'_> {
             "START" | "STOP" | "RESET" if self.is_any_keyword_at(1, &["REPLICA", "SLAVE"]) => {
                 self.parse_replica_control(&word)
             }
+            "RESET" if self.is_any_keyword_at(1, &["DATABASE", "SCHEMA"]) => {
+                self.skip_token().skip_token();
+                self.parse_folded_identifier().map(Statement::ResetDatabase)
+            }
             "SIGNAL" | "RESIGNAL" => Ok(Command::Program(Arc::new(self.parse_standalone_signal()?)).into()),
             _ => self.parse_command(&word),
         }
