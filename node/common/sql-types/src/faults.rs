@@ -10,6 +10,7 @@ use node_error_codes::{
 use serde::{Deserialize, Serialize};
 
 use crate::error::{SqlError, SqlResult};
+use crate::literals::quote_identifier;
 use crate::schema::TableName;
 
 /// A fault requested by ALTER SYSTEM.
@@ -24,6 +25,14 @@ pub enum InjectedFault {
     Rule(FaultRule),
     /// ALTER SYSTEM END SIMULATION.
     End,
+    /// ALTER SYSTEM END SIMULATION IN DATABASE, which ends only that database's rules.
+    EndInDatabase(String),
+    /// This replica serves a database as it is now, for this long.
+    StaleReads {
+        database: String,
+        duration: Duration,
+    },
+    EndStaleReads(String),
     /// ALTER SYSTEM TRACE, with a request of the `test` command.
     Trace(String),
 }
@@ -53,8 +62,21 @@ pub struct DiskFault {
     pub duration: Duration,
 }
 
-const DEFAULT_LIFETIME: Duration = Duration::from_secs(300);
+/// How long a fault rule or stale reads last without FOR INTERVAL.
+pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(300);
 const LIFETIME_MAX: Duration = Duration::from_secs(365 * 86_400);
+
+/// Checks the interval of a fault rule or of stale reads.
+pub fn check_lifetime(lifetime: Duration) -> SqlResult<()> {
+    if lifetime.is_zero() || lifetime > LIFETIME_MAX {
+        return Err(SqlError::new(
+            ER_UNKNOWN_ERROR,
+            "The interval of a fault rule must be between one second and one year",
+        ));
+    }
+    Ok(())
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FaultAction {
     Error(u16),
@@ -106,6 +128,9 @@ pub struct FaultRule {
     pub table: Option<TableName>,
     /// Whether the table may be created after the rule.
     pub if_exists: bool,
+    /// Limits a rule without a table to the tables of one database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
     /// A LIKE pattern for the statement's normalized text.
     pub pattern: Option<String>,
     pub user: Option<String>,
@@ -122,12 +147,18 @@ impl FaultRule {
             event,
             table: None,
             if_exists: false,
+            database: None,
             pattern: None,
             user: None,
             skip: 0,
             times: 1,
             lifetime: DEFAULT_LIFETIME,
         }
+    }
+
+    /// Returns the only database in which the rule can match, if there is one.
+    pub fn scope(&self) -> Option<&str> {
+        self.table.as_ref().map(|table| &*table.database).or(self.database.as_deref())
     }
 
     /// Returns the error with this code, if a server can report it at the rule's position.
@@ -156,10 +187,7 @@ impl FaultRule {
                 "This error cannot be simulated there. BEFORE READ accepts 1030, 1205, 1213 and 1615; BEFORE WRITE also 1290, 1792 and 1836; BEFORE COMMIT 1030, 1213, 1290, 1836 and 3024; AFTER COMMIT 3024"
             }
             _ if self.times == 0 => "TIMES must be at least 1",
-            _ if self.lifetime.is_zero() || self.lifetime > LIFETIME_MAX => {
-                "The interval of a fault rule must be between one second and one year"
-            }
-            _ => return Ok(()),
+            _ => return check_lifetime(self.lifetime),
         };
         Err(SqlError::new(ER_UNKNOWN_ERROR, problem))
     }
@@ -182,8 +210,11 @@ impl fmt::Display for FaultRule {
             keyword(&FaultEvent::KEYWORDS, &self.event)
         )?;
         if let Some(TableName { database, table }) = &self.table {
-            write!(f, " ON `{}`.`{}`", database.replace('`', "``"), table.replace('`', "``"))?;
+            write!(f, " ON {}.{}", quote_identifier(database), quote_identifier(table))?;
             f.write_str(if self.if_exists { " IF EXISTS" } else { "" })?;
+        }
+        if let Some(database) = &self.database {
+            write!(f, " IN DATABASE {}", quote_identifier(database))?;
         }
         for (clause, text) in [("LIKE", &self.pattern), ("FOR USER", &self.user)] {
             if let Some(text) = text {

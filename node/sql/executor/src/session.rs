@@ -38,6 +38,7 @@ mod privileges;
 mod promotion_cleanup;
 mod replication_commands;
 mod settings;
+mod stale_reads;
 mod statement_lifecycle;
 mod statistics;
 pub(crate) mod store;
@@ -187,6 +188,8 @@ pub struct Session {
     catalog_at_plan: u64,
     /// Whether planning has already waited for the commits that the current statement must see.
     is_caught_up: bool,
+    /// On a replica, a database with simulated stale reads that the current statement uses.
+    stale_database: Option<String>,
     plans: PlanCache,
     /// The DDL statement that is about to run.
     written_ddl: WrittenDdl,
@@ -258,7 +261,9 @@ impl Session {
         let columns = match &plan.translated.statement {
             Statement::Query(query) => query.columns.clone(),
             Statement::Show(show) => crate::show::columns(show),
-            Statement::InjectFault(InjectedFault::End) => alter_system::ended_rule_columns(),
+            Statement::InjectFault(InjectedFault::End | InjectedFault::EndInDatabase(_)) => {
+                alter_system::ended_rule_columns()
+            }
             Statement::InjectFault(InjectedFault::Trace(_)) => trace::record_columns(),
             _ => Vec::new(),
         };
@@ -530,7 +535,7 @@ impl Session {
             return Err(branch.state_error());
         }
         if self.slot.lock().txn.is_none() {
-            self.begin_store_transaction();
+            self.begin_store_transaction()?;
         }
         let zone = self.context.session.lock().variables.zone();
         let read_only = self.is_read_only();

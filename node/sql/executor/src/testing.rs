@@ -136,15 +136,7 @@ impl RowStore for MemoryStore {
             Some((skipped, interruption)) => INTERRUPTION.set(Some((skipped - 1, interruption))),
             None => {}
         }
-        Box::new(MemoryTxn {
-            store: self.0.clone(),
-            owner: LockOwner(self.0.next_txn.fetch_add(1, Ordering::SeqCst)),
-            options,
-            snapshot: None,
-            own: BTreeMap::new(),
-            undo: Vec::new(),
-            checks: HashMap::new(),
-        })
+        Box::new(MemoryTxn::new(&self.0, options))
     }
     fn prepared_transactions(&self, _: TxnOptions) -> Result<Vec<Bytes>, StoreError> {
         Ok(self.0.prepared.lock().keys().cloned().collect())
@@ -245,6 +237,18 @@ fn at(chain: &[(u64, Option<Bytes>)], snapshot: u64) -> Option<&(u64, Option<Byt
 }
 
 impl MemoryTxn {
+    fn new(store: &Arc<MemoryStoreState>, options: TxnOptions) -> Self {
+        Self {
+            store: store.clone(),
+            owner: LockOwner(store.next_txn.fetch_add(1, Ordering::SeqCst)),
+            options,
+            snapshot: None,
+            own: BTreeMap::new(),
+            undo: Vec::new(),
+            checks: HashMap::new(),
+        }
+    }
+
     fn read_timestamp(&mut self, mode: ReadMode) -> u64 {
         match mode {
             ReadMode::Snapshot => {
@@ -412,6 +416,11 @@ impl StoreTxn for MemoryTxn {
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
         self.read_timestamp(ReadMode::Snapshot);
         Ok(())
+    }
+    fn begin_at_snapshot(&mut self, options: TxnOptions) -> Result<Box<dyn StoreTxn>, StoreError> {
+        let mut txn = MemoryTxn::new(&self.store, options);
+        txn.snapshot = Some(self.read_timestamp(ReadMode::Snapshot));
+        Ok(Box::new(txn))
     }
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
         *self.store.reads.lock().entry(std::thread::current().id()).or_default() += 1;

@@ -47,6 +47,14 @@ impl SnapshotRegistry {
         OpenSnapshot { generation: *generation, vector: published.clone() }
     }
 
+    /// Opens a snapshot once more.
+    pub(super) fn share(&self, snapshot: &OpenSnapshot) -> OpenSnapshot {
+        if let Some(entry) = self.inner.lock().open.get_mut(&snapshot.generation) {
+            entry.1 += 1;
+        }
+        OpenSnapshot { generation: snapshot.generation, vector: snapshot.vector.clone() }
+    }
+
     pub(super) fn release(&self, snapshot: OpenSnapshot) {
         let mut inner = self.inner.lock();
         if let Some(entry) = inner.open.get_mut(&snapshot.generation) {

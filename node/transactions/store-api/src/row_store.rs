@@ -504,6 +504,8 @@ pub trait StoreTxn: Send {
     }
     /// Takes the snapshot now (START TRANSACTION WITH CONSISTENT SNAPSHOT).
     fn take_snapshot(&mut self) -> Result<(), StoreError>;
+    /// Begins another transaction that reads this one's snapshot. Its isolation must be REPEATABLE READ.
+    fn begin_at_snapshot(&mut self, options: TxnOptions) -> Result<Box<dyn StoreTxn>, StoreError>;
     /// Loads keys that the transaction is about to read into the cache, in one round trip.
     fn prefetch(&mut self, _keys: &mut dyn Iterator<Item = &Key>) -> Result<(), StoreError> {
         Ok(())

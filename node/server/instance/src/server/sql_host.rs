@@ -148,8 +148,11 @@ impl SessionHost for InstanceSqlHost {
             }
             // These faults reach the instances as catalog rows.
             InjectedFault::Replicas(_) | InjectedFault::Rule(_) => Ok(()),
-            // The session handles it.
-            InjectedFault::Trace(_) => Ok(()),
+            // The session handles these.
+            InjectedFault::EndInDatabase(_)
+            | InjectedFault::StaleReads { .. }
+            | InjectedFault::EndStaleReads(_)
+            | InjectedFault::Trace(_) => Ok(()),
         }
     }
     fn step_down(&self) {

@@ -1,6 +1,7 @@
 //! Executes ALTER SYSTEM: Aurora's fault injection queries, and the statements that add and end fault rules.
 
 use node_error_codes::ER_UNKNOWN_ERROR;
+use node_fault_rules::rules::StoredRule;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, InjectedFault};
@@ -8,7 +9,7 @@ use node_sql_types::schema::TableName;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use node_store_api::row_store::ReadMode;
 use node_tables::catalog_rows::replica_fault_key;
-use node_tables::format_versions::FAULT_RULES;
+use node_tables::format_versions::{DATABASE_FAULT_RULES, FAULT_RULES};
 
 use super::{ResultSink, Session};
 
@@ -32,6 +33,13 @@ impl Session {
                 self.add_fault_rule(rule).map(|()| rule.event == FaultEvent::Read)?
             }
             InjectedFault::End => self.end_simulation(sink)?,
+            InjectedFault::EndInDatabase(database) => {
+                self.end_rules_in_database(database, sink).map(|()| false)?
+            }
+            InjectedFault::StaleReads { database, duration } => {
+                self.start_stale_reads(database, *duration).map(|()| false)?
+            }
+            InjectedFault::EndStaleReads(database) => self.end_stale_reads(database).map(|()| false)?,
             InjectedFault::Trace(command) => self.execute_trace_command(command, sink).map(|()| false)?,
         };
         let host = &self.context.instance.host;
@@ -48,7 +56,8 @@ impl Session {
     fn add_fault_rule(&self, rule: &FaultRule) -> SqlResult<()> {
         let (host, view) = (&self.context.instance.host, self.schema_view().without_temporary_tables());
         let refuse = |text: &str| Err(SqlError::new(ER_UNKNOWN_ERROR, text));
-        if !host.all_instances_support_format(FAULT_RULES)? {
+        let format = if rule.database.is_some() { DATABASE_FAULT_RULES } else { FAULT_RULES };
+        if !host.all_instances_support_format(format)? {
             return Err(SqlError::unsupported("fault rules until all instances are upgraded"));
         }
         if rule.action == FaultAction::Failover && (host.multi_master() || host.replicas().len() < 2) {
@@ -62,6 +71,9 @@ impl Session {
                 }
                 _ => {}
             }
+        }
+        if let Some(database) = &rule.database {
+            view.database(database)?.ok_or_else(|| SqlError::unknown_database(database))?;
         }
         if let Some(user) = &rule.user
             && !view.accounts()?.iter().any(|account| account.name.user == *user)
@@ -78,6 +90,21 @@ impl Session {
             txn.delete(replica_fault_key())?;
             Ok((std::mem::take(&mut rules.rules), had_replica_fault))
         })?;
+        self.report_ended_rules(ended, sink).map(|()| had_replica_fault)
+    }
+
+    fn end_rules_in_database(&self, database: &str, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        let ended: Vec<_> = self.fault_rule_store().update(|rules, _| {
+            Ok(rules.rules.extract_if(.., |stored| stored.rule.scope() == Some(database)).collect())
+        })?;
+        // The rules of a dropped database can still be ended.
+        if ended.is_empty() && self.schema_view().database(database)?.is_none() {
+            return Err(SqlError::unknown_database(database));
+        }
+        self.report_ended_rules(ended, sink)
+    }
+
+    fn report_ended_rules(&self, ended: Vec<StoredRule>, sink: &mut dyn ResultSink) -> SqlResult<()> {
         sink.columns(&ended_rule_columns())?;
         for stored in ended {
             sink.row(&[Value::Text(stored.rule.to_string()), Value::UInt(stored.hits())])?;
@@ -89,6 +116,6 @@ impl Session {
                 );
             }
         }
-        Ok(had_replica_fault)
+        Ok(())
     }
 }

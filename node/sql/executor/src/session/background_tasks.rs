@@ -4,6 +4,7 @@ use node_locks::Mutex;
 
 use super::failed_ddl_cleanup::FailedDdlCleanup;
 use super::garbage_collector::GarbageCollector;
+use super::stale_reads::StaleViews;
 use super::statistics::StatisticsUpdater;
 use super::{Session, SessionManager};
 use crate::binary_log::LogAgentState;
@@ -16,6 +17,7 @@ pub(super) struct BackgroundTasks {
     pub(super) statistics: StatisticsUpdater,
     /// A message for each table that needs a user's repair.
     pub(super) table_warnings: Mutex<Vec<String>>,
+    pub(super) stale_views: StaleViews,
     pub(super) log_agent: LogAgentState,
 }
 

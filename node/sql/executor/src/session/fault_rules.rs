@@ -221,6 +221,10 @@ impl Session {
         let matches = |StoredRule { rule, .. }: &&StoredRule| {
             rule.event == event
                 && rule.table.as_ref().is_none_or(|table| tables.contains(table))
+                && rule
+                    .database
+                    .as_ref()
+                    .is_none_or(|name| tables.iter().any(|table| table.database == *name))
                 && rule.pattern.as_ref().is_none_or(is_like)
                 && (rule.action != FaultAction::Failover || self.store.is_writable())
         };

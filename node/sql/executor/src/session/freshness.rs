@@ -62,7 +62,13 @@ fn reads_catalog_when_run(statement: &Statement) -> bool {
         Statement::Show(
             Show::InnodbStatus | Show::Volume | Show::Warnings { .. } | Show::WarningCount { .. },
         ) => false,
-        Statement::InjectFault(fault) => matches!(fault, InjectedFault::Rule(_)),
+        Statement::InjectFault(fault) => matches!(
+            fault,
+            InjectedFault::Rule(_)
+                | InjectedFault::EndInDatabase(_)
+                | InjectedFault::StaleReads { .. }
+                | InjectedFault::EndStaleReads(_)
+        ),
         // The plan records the stored objects that these use.
         Statement::Query(_)
         | Statement::SelectInto(..)

@@ -1,13 +1,20 @@
 //! Chooses the isolation level at which a transaction runs, and warns if it is weaker than requested.
 
-use node_sql_types::error::{NO_EFFECT_WARNING, SqlError};
+use node_sql_types::error::{NO_EFFECT_WARNING, SqlError, SqlResult};
 use node_sql_types::isolation::IsolationLevel;
 
 use super::Session;
 
 impl Session {
     /// Begins a transaction in the row store.
-    pub(super) fn begin_store_transaction(&mut self) {
+    pub(super) fn begin_store_transaction(&mut self) -> SqlResult<()> {
+        if let Some(txn) = self.begin_stale_transaction()? {
+            // The snapshot is older than every catalog version that a plan can have.
+            self.transaction.catalog_at_begin = 0;
+            let mut slot = self.slot.lock();
+            (slot.txn, slot.isolation) = (Some(txn), IsolationLevel::RepeatableRead);
+            return Ok(());
+        }
         let mut isolation = self.isolation();
         if isolation == IsolationLevel::Serializable && !self.store.supports_serializable() {
             // SET refuses this level, so it comes from a cluster parameter. Earlier releases ignore that
@@ -36,6 +43,7 @@ impl Session {
         }
         let mut slot = self.slot.lock();
         (slot.txn, slot.isolation) = (Some(txn), isolation);
+        Ok(())
     }
 
     /// Adds a warning if the statement's row locks did not reach the lock server.

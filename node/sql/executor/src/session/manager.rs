@@ -192,6 +192,7 @@ impl SessionManager {
             faults: SessionFaults::default(),
             catalog_at_plan: 0,
             is_caught_up: false,
+            stale_database: None,
             plans: PlanCache::default(),
             written_ddl: WrittenDdl::default(),
             replicated: None,

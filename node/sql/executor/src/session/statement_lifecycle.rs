@@ -181,6 +181,7 @@ impl Session {
             return self.forward(sql, BindValues { forwarded_contexts: &kept, ..values }, sink);
         }
         self.load_fault_rules(sql, &plan)?;
+        self.stale_database = self.find_stale_database(&plan);
         self.note_written_ddl(&plan.translated, sql);
         let values = BindValues { parameters: &resolved.values, ..values };
         self.execute_statement(&typed.statement, values, sink)

@@ -86,6 +86,10 @@ impl SessionStore {
             *open = open.take().map(|txn| self.extend(txn, options));
         }
     }
+    /// Gives a new transaction of the volume access to the session's local tables.
+    pub(crate) fn adopt(&self, txn: Box<dyn StoreTxn>, options: &TxnOptions) -> Box<dyn StoreTxn> {
+        if self.has_used_local_tables() { self.extend(txn, options) } else { txn }
+    }
     fn extend(&self, txn: Box<dyn StoreTxn>, options: &TxnOptions) -> Box<dyn StoreTxn> {
         Box::new(SessionTxn::new(txn, self.local.clone(), options.limit.clone(), !self.volume.is_writable()))
     }

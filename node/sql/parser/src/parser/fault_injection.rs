@@ -5,7 +5,8 @@ use std::time::Duration;
 use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::{
-    DiskFault, FaultAction, FaultEvent, FaultRule, FaultTiming, InjectedFault, ReplicaFault,
+    DEFAULT_LIFETIME, DiskFault, FaultAction, FaultEvent, FaultRule, FaultTiming, InjectedFault,
+    ReplicaFault, check_lifetime,
 };
 
 use super::Parser;
@@ -33,12 +34,23 @@ impl Parser<'_> {
             return Ok(InjectedFault::Crash);
         }
         if self.skip_word("END SIMULATION") {
-            return Ok(InjectedFault::End);
+            let database = self.parse_if_keyword("IN DATABASE", Self::parse_folded_identifier)?;
+            return Ok(database.map_or(InjectedFault::End, InjectedFault::EndInDatabase));
+        }
+        if self.skip_word("END STALE READS") {
+            return self
+                .parse_after_keyword("IN DATABASE", Self::parse_folded_identifier)
+                .map(InjectedFault::EndStaleReads);
         }
         if self.skip_word("TRACE") {
             return self.parse_identifier_or_string().map(InjectedFault::Trace);
         }
         self.expect_word("SIMULATE")?;
+        if self.skip_word("STALE READS") {
+            let database = self.parse_after_keyword("IN DATABASE", Self::parse_folded_identifier)?;
+            let duration = if self.is_word("FOR") { self.parse_for_interval()? } else { DEFAULT_LIFETIME };
+            return check_lifetime(duration).map(|()| InjectedFault::StaleReads { database, duration });
+        }
         if !matches!(self.peek(), TokenKind::Int(_) | TokenKind::Decimal(_)) {
             return self.parse_fault_rule().map(InjectedFault::Rule);
         }
@@ -83,6 +95,9 @@ impl Parser<'_> {
         let mut rule = FaultRule::new(action, timing, self.expect_one_of(&FaultEvent::KEYWORDS)?);
         rule.table = self.parse_if_keyword("ON", Self::parse_table_name)?;
         rule.if_exists = rule.table.is_some() && self.skip_word("IF EXISTS");
+        if rule.table.is_none() {
+            rule.database = self.parse_if_keyword("IN DATABASE", Self::parse_folded_identifier)?;
+        }
         rule.pattern = self.parse_if_keyword("LIKE", Self::parse_identifier_or_string)?;
         rule.user = self.parse_if_keyword("FOR USER", Self::parse_identifier_or_string)?;
         rule.skip = self.parse_if_keyword("SKIP", Self::parse_unsigned)?.unwrap_or(rule.skip);

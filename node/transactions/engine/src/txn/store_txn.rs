@@ -12,6 +12,7 @@ use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
 use node_core::txn::Write;
 use node_store_api::row_store::{
     GapLockKind, Isolation, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
+    TxnOptions,
 };
 
 use super::{EngineTxn, live_version};
@@ -76,6 +77,14 @@ impl StoreTxn for EngineTxn {
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
         self.ensure_readable()?;
         self.snapshot().map(|_| ())
+    }
+
+    fn begin_at_snapshot(&mut self, options: TxnOptions) -> Result<Box<dyn StoreTxn>, StoreError> {
+        self.take_snapshot()?;
+        let mut txn = EngineTxn::new(self.engine.clone(), self.volume.clone(), options);
+        txn.snapshot = self.snapshot.as_ref().map(|snapshot| self.engine.snapshots.share(snapshot));
+        txn.reset_count = self.reset_count;
+        Ok(Box::new(txn))
     }
 
     fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &Key>) -> Result<(), StoreError> {

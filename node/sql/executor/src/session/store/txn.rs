@@ -7,7 +7,7 @@ use node_binlog::{Change, Origin};
 use node_locks::Mutex;
 use node_store_api::row_store::{
     GapLockKind, Key, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
-    TransactionSizeLimit,
+    TransactionSizeLimit, TxnOptions,
 };
 
 use super::is_local_key;
@@ -89,6 +89,9 @@ impl StoreTxn for SessionTxn {
     }
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
         self.volume.take_snapshot()
+    }
+    fn begin_at_snapshot(&mut self, options: TxnOptions) -> Result<Box<dyn StoreTxn>, StoreError> {
+        self.volume.begin_at_snapshot(options)
     }
     fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &Key>) -> Result<(), StoreError> {
         self.volume.prefetch(&mut keys.filter(|key| !is_local_key(key)))
