@@ -538,6 +538,21 @@ pub(crate) fn rounds(few: usize, many: usize) -> usize {
     if std::env::var_os("RUN_SLOW_TESTS").is_some() { many } else { few }
 }
 
+/// A simple deterministic pseudo-random number generator. Its seed must not be 0.
+pub(crate) struct XorShift(pub(crate) u64);
+
+impl XorShift {
+    pub(crate) fn below(&mut self, limit: usize) -> usize {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        (self.0 % limit as u64) as usize
+    }
+    pub(crate) fn one_of<'a>(&mut self, all: &[&'a str]) -> &'a str {
+        all[self.below(all.len())]
+    }
+}
+
 /// Returns the MySQL error code of a failed statement.
 pub(crate) fn error_code<T>(result: &mysql::Result<T>) -> Option<u16> {
     match result {

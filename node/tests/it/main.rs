@@ -46,6 +46,7 @@ mod single_master;
 mod snapshots;
 mod storage;
 mod stress;
+mod templates;
 mod timed_faults;
 #[path = "../../replication/storage/tests/nodes/tmpfs.rs"]
 mod tmpfs;

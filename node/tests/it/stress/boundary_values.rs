@@ -8,24 +8,9 @@ use mysql::Conn;
 use mysql::prelude::Queryable;
 
 use crate::harness::{
-    BACKTRACK_WINDOW, DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, members, name_of,
-    query_value, run,
+    BACKTRACK_WINDOW, DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, XorShift, error_code, members,
+    name_of, query_value, run,
 };
-
-/// A simple deterministic pseudo-random number generator.
-struct XorShift(u64);
-
-impl XorShift {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 % limit as u64) as usize
-    }
-    fn one_of<'a>(&mut self, all: &[&'a str]) -> &'a str {
-        all[self.below(all.len())]
-    }
-}
 
 /// Characters that have many collation weights or none, are escaped in keys, or end a Unicode block.
 const CHARACTERS: [&str; 16] = [

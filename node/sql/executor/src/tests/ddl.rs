@@ -11,4 +11,5 @@ mod partitions;
 mod replica_temporary_tables;
 mod sort_order;
 mod tables;
+mod templates;
 mod views;
