@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use node_locks::{Condvar, Mutex};
@@ -73,8 +74,15 @@ impl Interruption {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, TestError> {
-        let thread = std::thread::Builder::new().spawn(work)?;
-        self.wait_for(|| Ok(thread.is_finished().then_some(())))?;
+        let (sender, has_ended) = mpsc::channel::<()>();
+        let thread = std::thread::Builder::new().spawn(move || {
+            // The channel closes when the work returns or panics.
+            let _sender = sender;
+            work()
+        })?;
+        while has_ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            self.check()?;
+        }
         Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     }
 }

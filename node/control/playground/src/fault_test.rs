@@ -4,8 +4,6 @@
 
 mod args;
 mod cluster;
-mod fixture;
-mod processes;
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,29 +11,28 @@ use std::time::Duration;
 use node_app_test::{RunningCluster, Test, TestError};
 
 pub(crate) use self::args::TestArgs;
-use self::cluster::{DATA_DIR_VARIABLE, TemporaryClusters};
-use self::fixture::Fixture;
-use self::processes::Processes;
+use self::cluster::TemporaryClusters;
 use crate::ParameterValidator;
 use crate::commands::print_notice;
+use crate::temporary_cluster::{Fixture, Processes, is_data_dir_explicit};
 
 pub(crate) fn run(
     args: &TestArgs,
     data_dir: Option<&Path>,
     check: ParameterValidator,
 ) -> Result<(), TestError> {
-    if data_dir.map(Path::as_os_str) != std::env::var_os(DATA_DIR_VARIABLE).as_deref() {
+    if is_data_dir_explicit(data_dir) {
         return Err(TestError::Untestable(
             "`test` uses a temporary cluster: remove --data-dir, or set TMPDIR. To test a running cluster, pass --url".into(),
         ));
     }
     Test::conduct(&args.options, Duration::from_secs(args.timeout.into()), |test| {
         if !args.urls.is_empty() {
-            (test.traced_user, test.reset) = (args.user.clone(), args.running.reset.clone());
+            (test.traced_user, test.reset) = (args.fixture.user.clone(), args.running.reset.clone());
             return test.run_on(&RunningCluster::from_urls(&args.urls)?);
         }
         test.jobs = args.jobs()?;
-        let (fixture, processes) = (Fixture::read(args, check)?, Processes::new()?);
+        let (fixture, processes) = (Fixture::read(&args.fixture, check)?, Processes::new()?);
         args.modes(fixture.mode()).into_iter().try_for_each(|mode| {
             print_notice(&format!("Starting a temporary {} cluster.", mode.argument()));
             let clusters = TemporaryClusters::prepare(test, args, &fixture, mode, &processes)?;

@@ -53,6 +53,7 @@ mod startup_progress;
 mod status;
 mod status_watch;
 mod supervisor;
+mod temporary_cluster;
 mod timed_faults;
 mod up;
 mod upgrade_check;

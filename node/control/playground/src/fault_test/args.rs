@@ -1,10 +1,10 @@
 //! Command-line arguments of `playground test`.
 
-use std::path::PathBuf;
-
 use clap::{Args, ValueEnum, value_parser};
 use crds::cluster::ClusterMode;
 use node_app_test::{RunningClusterOptions, TestError, TestOptions};
+
+use crate::temporary_cluster::FixtureArgs;
 
 #[derive(Args, Debug)]
 #[command(
@@ -12,31 +12,18 @@ use node_app_test::{RunningClusterOptions, TestError, TestOptions};
     mut_arg("reset", |arg| arg.requires("urls"))
 )]
 pub(crate) struct TestArgs {
-    /// AuroraCluster manifest, with its users and init SQL. Default: a small cluster with the database `app`.
-    #[arg(short = 'f', long, value_name = "FILE")]
-    pub(super) file: Option<PathBuf>,
-    /// SQL script that creates the initial data. May be repeated.
-    #[arg(long, value_name = "FILE")]
-    pub(super) init: Vec<PathBuf>,
-    /// Shell command that runs once after the scripts, as the administrator and without faults, such as a migration.
-    #[arg(long, value_name = "COMMAND")]
-    pub(super) setup: Option<String>,
+    #[command(flatten)]
+    pub(super) fixture: FixtureArgs,
     /// Cluster mode to test. Default: the manifest's, or single-master.
     #[arg(long, value_enum)]
     mode: Option<TestMode>,
-    /// Account of the manifest's spec.users that the program uses. Default: the administrator. With --url, only this
-    /// user's sessions are tested.
-    #[arg(long, value_name = "NAME")]
-    pub(super) user: Option<String>,
-    /// First MySQL port, for a program with a fixed configuration. With 0, each run has other free ports.
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
-    pub(super) port: u16,
     /// How many fault scenarios run at the same time. Default: one, or several if the test is long and two simultaneous runs
     /// succeed.
     #[arg(short, long, value_name = "N", value_parser = value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
     /// Test a running cluster instead of a temporary one. Pass mysql://USER:PASSWORD@HOST:PORT/DATABASE for its cluster
-    /// endpoint and again for its reader endpoint, or for each writer. The password may also be in $MYSQL_PWD.
+    /// endpoint and again for its reader endpoint, or for each writer. The password may also be in $MYSQL_PWD. With --user,
+    /// only that user's sessions are tested.
     #[arg(long = "url", value_name = "URL", conflicts_with_all = ["file", "init", "setup", "mode", "port", "jobs"])]
     pub(super) urls: Vec<String>,
     #[command(flatten)]
@@ -57,7 +44,7 @@ enum TestMode {
 
 impl TestArgs {
     pub(super) fn jobs(&self) -> Result<Option<usize>, TestError> {
-        match (self.port, self.jobs) {
+        match (self.fixture.port, self.jobs) {
             (0, jobs) => Ok(jobs.map(usize::from)),
             (_, None | Some(1)) => Ok(Some(1)),
             _ => Err(TestError::Untestable(

@@ -1,45 +1,42 @@
 //! The temporary clusters of a test. Each starts from a snapshot of the initial data.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use crds::cluster::ClusterMode;
-use crds::realism::max_failover_delay;
+use crds::cluster::{ClusterMode, IntOrString};
+use crds::manifest::AuroraClusterManifest;
+use crds::realism::{RealismSpec, max_failover_delay};
 use mysql::Conn;
-use node_api::Role;
 use node_api::blue_green::{DeploymentState, DeploymentStatus};
-use node_app_test::{Address, Cluster, Endpoints, Interruption, Platform, SwitchoverStage, Test, TestError};
+use node_app_test::{
+    Cluster, Endpoints, Interruption, OPT_IN_PARAMETER, Platform, STALE_ENDPOINT_SECONDS, SwitchoverStage,
+    Test, TestError,
+};
 use node_mysql_client::TlsPolicy;
 use node_setup::sql::SqlError;
 use tempfile::TempDir;
 
 use super::TestArgs;
-use super::fixture::Fixture;
-use super::processes::Processes;
 use crate::blue_green::{Deployment, GreenOptions, NewDeployment};
-use crate::commands::{fetch_status, send_request};
+use crate::commands::send_request;
 use crate::control::{ControlRequest, ProcessAction};
-use crate::data_dir::DataDir;
-use crate::ports::loopback;
 use crate::process;
 use crate::status::StatusReport;
+use crate::temporary_cluster::{
+    ClusterDirectory, ClusterLauncher, DATA_DIR_VARIABLE, Fixture, Processes, READY_TIMEOUT, address,
+};
 
-pub(super) const DATA_DIR_VARIABLE: &str = "BOREALIS_PLAYGROUND_DIR";
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const SNAPSHOT: &str = "initial";
 
 pub(super) struct TemporaryClusters<'a> {
-    fixture: &'a Fixture,
-    mode: ClusterMode,
+    launcher: ClusterLauncher<'a>,
     /// The account of `--user`.
     user: Option<&'a String>,
-    processes: &'a Processes,
-    interruption: Interruption,
     dir: TempDir,
 }
 
@@ -57,17 +54,12 @@ impl<'a> TemporaryClusters<'a> {
         mode: ClusterMode,
         processes: &'a Processes,
     ) -> Result<Self, TestError> {
-        let (user, interruption) = (args.user.as_ref(), test.interruption());
-        let clusters = Self { fixture, mode, user, processes, interruption, dir: temporary_dir()? };
-        let cluster = clusters.start(None, None)?;
-        let (setup, spec, writer) =
-            (fixture.setup.clone(), fixture.source.cluster.setup.clone(), cluster.writer());
-        let login = cluster.status.credentials.clone();
-        clusters
-            .interruption
-            .interruptible(move || setup.apply(&spec, writer, &login))?
-            .map_err(TestError::platform)?;
-        if let Some(script) = &args.setup {
+        let manifest = test_manifest(fixture, mode, args.options.needs_binary_log());
+        let launcher = ClusterLauncher { fixture, manifest, processes, interruption: test.interruption() };
+        let clusters = Self { launcher, user: args.fixture.user.as_ref(), dir: temporary_dir()? };
+        let cluster = clusters.start(&[], None)?;
+        clusters.launcher.apply_sql_setup(&cluster.status)?;
+        if let Some(script) = &args.fixture.setup {
             test.run_setup(&clusters, &cluster, script)?;
         }
         let request = ControlRequest::Snapshot { name: Some(SNAPSHOT.into()), hidden: false };
@@ -80,68 +72,49 @@ impl<'a> TemporaryClusters<'a> {
         self.dir.path().join(SNAPSHOT)
     }
 
-    fn start(
-        &self,
-        snapshot: Option<&Path>,
-        user: Option<&String>,
-    ) -> Result<TemporaryCluster<'a>, TestError> {
-        let (dir, fixture) = (temporary_dir()?, self.fixture);
-        let layout = DataDir::at(&dir.path().join("cluster")).map_err(TestError::platform)?;
-        layout
-            .create_and_lock()
-            .and_then(|_| layout.write_password(&fixture.password))
-            .map_err(TestError::platform)?;
-        let (file, log) = (dir.path().join("manifest.json"), File::create(layout.log_file("playground"))?);
-        fs::write(
-            &file,
-            serde_json::to_vec(&fixture.manifest(self.mode)).expect("a manifest serializes to JSON"),
-        )?;
-        let mut up = Command::new(process::current_binary()?);
-        up.args(["playground", "up", "--port", &fixture.port.to_string(), "--file"]).arg(file);
-        up.arg("--data-dir").arg(layout.root());
-        if let Some(snapshot) = snapshot {
-            up.args(["--skip-verification", "--from-snapshot"]).arg(snapshot);
-        }
-        let (mut child, began) =
-            (self.processes.start_cluster(|| process::spawn(up, None, log))?, Instant::now());
-        let directory =
-            ClusterDirectory { processes: self.processes, supervisor: child.id(), layout, _dir: dir };
-        let status = self.interruption.wait_for(|| {
-            if child.try_wait()?.is_some() || began.elapsed() > READY_TIMEOUT {
-                let log = directory.layout.log_tail("playground", 5).join("\n");
-                return Err(TestError::Untestable(format!("the temporary cluster did not start:\n{log}")));
-            }
-            Ok(fetch_status(&directory.layout).ok().filter(StatusReport::is_ready))
-        })?;
-        let endpoints = endpoints(&status, user.and_then(|user| fixture.setup.passwords.get_key_value(user)));
+    fn start(&self, up_options: &[&OsStr], user: Option<&String>) -> Result<TemporaryCluster<'a>, TestError> {
+        let (directory, status) = self.launcher.start(temporary_dir()?, up_options)?;
+        let (endpoints, fixture) = (self.launcher.endpoints(&status, user), self.launcher.fixture);
         let instances = status.instances.iter().map(|instance| instance.name.clone()).collect();
-        let (interruption, green) = (self.interruption.clone(), OnceLock::new());
+        let (interruption, green) = (self.launcher.interruption.clone(), OnceLock::new());
         Ok(TemporaryCluster { green, directory, fixture, interruption, status, instances, endpoints })
     }
 }
 
-fn address(port: u16) -> Address {
-    Address { host: loopback(port).ip().to_string(), port }
-}
-
-/// The program connects as the administrator, unless `account` has a name and a password.
-fn endpoints(status: &StatusReport, account: Option<(&String, &String)>) -> Endpoints {
-    let (user, password) = account.unwrap_or((&status.credentials.user, &status.credentials.password));
-    Endpoints {
-        user: user.clone(),
-        password: password.clone(),
-        database: status.credentials.database.clone(),
-        writers: match &status.cluster {
-            Some(endpoint) => vec![address(endpoint.port)],
-            None => status.instances.iter().map(|instance| address(instance.port)).collect(),
-        },
-        reader: status.reader.as_ref().map(|endpoint| address(endpoint.port)),
+/// Returns the manifest of a cluster that can fail over, accepts a test's trace, and fails as Aurora does.
+fn test_manifest(fixture: &Fixture, mode: ClusterMode, needs_binary_log: bool) -> AuroraClusterManifest {
+    let mut manifest = fixture.manifest(mode);
+    let spec = &mut manifest.spec;
+    spec.instances = spec.instances.max(2);
+    if needs_binary_log && mode == ClusterMode::SingleMaster {
+        spec.parameters.insert("binlog_format".into(), IntOrString::Text("ROW".into()));
     }
+    // A cluster that starts from a snapshot would disable it.
+    spec.parameters.entry("event_scheduler".into()).or_insert(IntOrString::Text("ON".into()));
+    spec.parameters.insert(OPT_IN_PARAMETER.into(), IntOrString::Text("ON".into()));
+    let given = spec.realism.take().unwrap_or_default();
+    spec.realism = Some(match mode {
+        ClusterMode::SingleMaster => RealismSpec {
+            aurora_failures: given.aurora_failures.or(Some(true)),
+            stale_endpoint_seconds: given
+                .stale_endpoint_seconds
+                .or(given.preset.is_none().then_some(STALE_ENDPOINT_SECONDS)),
+            // A run without faults has no lag.
+            replica_lag_milliseconds: Some(0),
+            ..given
+        },
+        ClusterMode::MultiMaster => RealismSpec {
+            instance_class: given.instance_class,
+            aurora_defaults: given.aurora_defaults,
+            ..RealismSpec::default()
+        },
+    });
+    manifest
 }
 
 impl Platform for TemporaryClusters<'_> {
     fn mode(&self) -> ClusterMode {
-        self.mode
+        self.launcher.manifest.spec.mode
     }
     fn is_temporary(&self) -> bool {
         true
@@ -150,26 +123,14 @@ impl Platform for TemporaryClusters<'_> {
         true
     }
     fn failover_delay(&self) -> Duration {
-        let parameters = self.fixture.manifest(self.mode).spec.realism.unwrap_or_default().parameters();
+        let parameters = self.launcher.manifest.spec.realism.clone().unwrap_or_default().parameters();
         let stale = parameters.get("borealis_stale_endpoint_seconds").and_then(|text| text.parse().ok());
         max_failover_delay(&parameters) + Duration::from_secs(stale.unwrap_or(0))
     }
     fn open(&self) -> Result<Box<dyn Cluster + '_>, TestError> {
-        Ok(Box::new(self.start(Some(&self.snapshot()), self.user)?))
-    }
-}
-
-/// Dropping it ends the cluster's processes, and deletes its data.
-struct ClusterDirectory<'a> {
-    processes: &'a Processes,
-    supervisor: u32,
-    layout: DataDir,
-    _dir: TempDir,
-}
-
-impl Drop for ClusterDirectory<'_> {
-    fn drop(&mut self) {
-        self.processes.end_cluster(self.supervisor, self.layout.root());
+        let snapshot = self.snapshot();
+        let up_options = ["--skip-verification".as_ref(), "--from-snapshot".as_ref(), snapshot.as_os_str()];
+        Ok(Box::new(self.start(&up_options, self.user)?))
     }
 }
 
@@ -209,11 +170,6 @@ impl<'a> TemporaryCluster<'a> {
         let log = File::create(deployment.green.log_file("playground"))?;
         let supervisor = processes.start_cluster(|| process::spawn(up, None, log))?.id();
         Ok(GreenCluster { processes, supervisor, deployment })
-    }
-
-    fn writer(&self) -> SocketAddr {
-        let writer = self.status.instances.iter().find(|one| one.role == Role::Writer);
-        loopback(writer.expect("a ready cluster has a writer").port)
     }
 
     fn request(&self, action: ProcessAction, instance: &str) -> Result<(), TestError> {

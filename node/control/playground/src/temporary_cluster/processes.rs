@@ -1,4 +1,4 @@
-//! Ends the processes that a test has started, including daemons.
+//! Ends the processes that a temporary cluster and its programs have started, including daemons.
 
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;
@@ -9,9 +9,9 @@ use std::{fs, io};
 use node_locks::Mutex;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
 
-use super::cluster::DATA_DIR_VARIABLE;
+use super::DATA_DIR_VARIABLE;
 
-pub(super) struct Processes {
+pub(crate) struct Processes {
     /// The children that a shell had started before it executed this program.
     inherited: BTreeSet<u32>,
     /// The supervisor of each running cluster.
@@ -19,20 +19,20 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    pub(super) fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         // Orphaned descendants become children of this process.
         set_child_subreaper(Some(getpid()))?;
         Ok(Self { inherited: children_of(std::process::id()), supervisors: Mutex::default() })
     }
 
-    pub(super) fn start_cluster(&self, spawn: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
+    pub(crate) fn start_cluster(&self, spawn: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
         let mut supervisors = self.supervisors.lock();
         spawn().inspect(|child| _ = supervisors.insert(child.id()))
     }
 
     /// Kills and reaps what the programs of one cluster have left. While other clusters run, it recognizes those
     /// processes by the cluster's directory in their environment, and leaves any other one to the last cluster.
-    pub(super) fn end_programs(&self, supervisor: u32, dir: &Path) {
+    pub(crate) fn end_programs(&self, supervisor: u32, dir: &Path) {
         let supervisors = self.supervisors.lock();
         let variable = [DATA_DIR_VARIABLE.as_bytes(), b"=", dir.as_os_str().as_bytes()].concat();
         let is_own = |id: &u32| {
@@ -47,7 +47,7 @@ impl Processes {
         while kill_and_reap(leftovers()) {}
     }
 
-    pub(super) fn end_cluster(&self, supervisor: u32, dir: &Path) {
+    pub(crate) fn end_cluster(&self, supervisor: u32, dir: &Path) {
         let own = |id: &u32| children_of(std::process::id()).contains(id);
         let nodes = children_of(supervisor);
         // A supervisor that has failed to start is already reaped.
