@@ -35,7 +35,7 @@ impl Interruption {
         Ok(interruption)
     }
 
-    pub(crate) fn set(&self) {
+    pub fn set(&self) {
         *self.0.0.lock() = true;
         self.0.1.notify_all();
     }

@@ -80,7 +80,7 @@ pub struct Endpoints {
 
 impl Endpoints {
     /// Tells a program to start with this writer. With `is_only_writer`, all its URLs lead there.
-    pub(crate) fn set_environment(&self, command: &mut Command, writer: usize, is_only_writer: bool) {
+    pub fn set_environment(&self, command: &mut Command, writer: usize, is_only_writer: bool) {
         let Self { user, password, database, writers, reader } = self;
         let encode = |text: &str| {
             form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")

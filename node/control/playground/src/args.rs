@@ -11,6 +11,7 @@ use crate::blue_green::commands::BlueGreenCommand;
 use crate::dns_names::Domain;
 use crate::fault_test::TestArgs;
 use crate::object_store::RestoreFromStoreArgs;
+use crate::run_command::RunArgs;
 use crate::timed_faults::BreakCommand;
 use crate::verify::VerifyArgs;
 
@@ -87,6 +88,18 @@ pub(crate) enum PlaygroundCommand {
         #[arg(short = 'f', long = "file", value_name = "FILE")]
         file: PathBuf,
     },
+    /// Run a program, such as a test suite, with a temporary cluster in memory.
+    ///
+    /// The program finds the cluster in $DATABASE_URL, $DATABASE_READER_URL, $DATABASE_WRITER_URLS, $MYSQL_HOST,
+    /// $MYSQL_TCP_PORT, $MYSQL_USER, $MYSQL_PWD and $MYSQL_DATABASE. Its playground commands act on that cluster. When it
+    /// exits, the cluster is deleted and the processes that it has left are killed.
+    ///
+    /// Exit codes: the program's, 128 plus the number of a signal, 125 if the cluster or its setup fails, 126 if the
+    /// program cannot be run, 127 if it is not found.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground run -- pytest\n  borealis-node playground run --init schema.sql --mode multi-master -- go test ./...\n  borealis-node playground run --setup 'npm run migrate' --stale-reader -- npm test"
+    )]
+    Run(Box<RunArgs>),
     /// Run a program through Aurora's failures and through races, and report what it does wrong.
     ///
     /// The program must connect to $DATABASE_URL, do the same work in every run, and exit with 0 if it succeeds.
@@ -397,6 +410,9 @@ pub(crate) struct UpArgs {
     /// Port of the web console, which shows the cluster and injects faults. Default: a free port.
     #[arg(long, value_name = "PORT", help_heading = "Console options")]
     pub(crate) console: Option<u16>,
+    /// Serve no web console.
+    #[arg(long, hide = true, conflicts_with = "console")]
+    pub(crate) no_console: bool,
     /// Make the console read-only: no fault injection and no SQL.
     #[arg(long, help_heading = "Console options")]
     pub(crate) read_only: bool,

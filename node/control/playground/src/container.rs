@@ -254,6 +254,7 @@ impl Configuration<'_> {
             no_instances: false,
             user: None,
             console: Some(self.args.console).filter(|port| *port != 0),
+            no_console: false,
             read_only: false,
             detach: false,
             cache_bytes: None,

@@ -46,6 +46,7 @@ mod process;
 mod process_commands;
 mod process_config;
 mod restore_points;
+mod run_command;
 mod snapshots;
 mod sql_setup;
 mod startup;
@@ -107,6 +108,8 @@ pub enum PlaygroundError {
     Setup(#[from] sql_setup::SetupError),
     #[error(transparent)]
     Test(#[from] node_app_test::TestError),
+    #[error(transparent)]
+    Run(#[from] run_command::RunError),
     #[error(
         "the instances exit at startup, so the cluster was stopped. Last lines of the log of {instance}:\n{log}"
     )]
@@ -138,10 +141,11 @@ pub enum PlaygroundError {
 }
 
 impl PlaygroundError {
-    /// Returns 2 for invalid user input and 1 for any other failure.
+    /// Returns 2 for invalid user input and 1 for any other failure. `test` and `run` have their own codes.
     pub fn exit_code(&self) -> u8 {
         match self {
             PlaygroundError::Test(error) => error.exit_code(),
+            PlaygroundError::Run(error) => error.exit_code(),
             PlaygroundError::Manifest(_)
             | PlaygroundError::Layout(
                 DataDirError::NotADataDir { .. }
@@ -185,7 +189,7 @@ pub fn run(
     check: ParameterValidator,
     export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
-    // `up` chooses its own directory, and `validate`, `test` and `list` need none.
+    // `up` chooses its own directory, and `validate`, `test`, `run` and `list` need none.
     let given_dir = || match &args.data_dir {
         Some(path) => DataDir::at(path),
         None => DefaultDataDirs::from_environment()?.current(),
@@ -204,6 +208,9 @@ pub fn run(
         PlaygroundCommand::List(args) => default_dirs::list(args.output),
         PlaygroundCommand::Validate { file } => up::validate(file, check),
         PlaygroundCommand::Test(test) => Ok(fault_test::run(test, args.data_dir.as_deref(), check)?),
+        PlaygroundCommand::Run(run) => {
+            std::process::exit(run_command::run(run, args.data_dir.as_deref(), check)?)
+        }
         PlaygroundCommand::Kill(args) => process(ProcessAction::Kill, args),
         PlaygroundCommand::Stop(args) => process(ProcessAction::Stop, args),
         PlaygroundCommand::Start(args) => process(ProcessAction::Start, args),

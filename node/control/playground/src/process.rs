@@ -38,15 +38,19 @@ pub(crate) fn spawn(
 #[allow(unsafe_code)] // There is no safe API for running code between fork and exec.
 pub(crate) fn spawn_in_session(mut command: Command, log: File) -> io::Result<Child> {
     command.stdout(log.try_clone()?).stderr(log);
-    let supervisor = getpid();
-    // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls setsid, prctl
-    // and getppid, and builds an error from an errno, which does not allocate.
-    unsafe {
-        command.pre_exec(move || {
-            setsid()?;
-            set_parent_death_signal(supervisor)
-        })
-    };
+    // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls setsid, and builds an
+    // error from an errno, which does not allocate.
+    unsafe { command.pre_exec(|| Ok(setsid().map(drop)?)) };
+    spawn_tied(&mut command)
+}
+
+/// Spawns a program that the kernel kills when the calling thread exits.
+#[allow(unsafe_code)] // There is no safe API for running code between fork and exec.
+pub(crate) fn spawn_tied(command: &mut Command) -> io::Result<Child> {
+    let parent = getpid();
+    // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls prctl and getppid, and
+    // builds an error from an errno, which does not allocate.
+    unsafe { command.pre_exec(move || set_parent_death_signal(parent)) };
     command.spawn()
 }
 

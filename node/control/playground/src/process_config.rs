@@ -74,7 +74,7 @@ pub(crate) struct ClusterSetup {
     /// The fault proxies between the nodes, with `--partitionable`.
     pub(crate) network: Option<ProxyNetwork>,
     pub(crate) routes: watch::Sender<EndpointRoutes>,
-    pub(crate) console: ConsoleListener,
+    pub(crate) console: Option<ConsoleListener>,
     /// Grace period for the instances, and then again for the storage nodes, to shut down.
     pub(crate) shutdown_grace_period: Duration,
 }

@@ -44,7 +44,7 @@ pub(crate) struct ReservedCluster {
     block: PortBlock,
     identity: ClusterIdentity,
     address_plan: AllocatedAddresses,
-    console: std::net::TcpListener,
+    console: Option<std::net::TcpListener>,
     /// Whether the cluster is, or was originally, created from a snapshot.
     from_snapshot: bool,
     archive_port: Option<u16>,
@@ -122,8 +122,13 @@ impl ReservedCluster {
         if address_plan.instance_addresses.last() != identity.addresses.last() {
             identity.address_block = block.first();
         }
-        let console = SocketAddr::new(args.bind_ip(), args.console.map_or_else(|| block.next_port(), Ok)?);
-        let console = ports::listen(console)?;
+        let listen_for_console = || {
+            ports::listen(SocketAddr::new(
+                args.bind_ip(),
+                args.console.map_or_else(|| block.next_port(), Ok)?,
+            ))
+        };
+        let console = (!args.no_console).then(listen_for_console).transpose()?;
         let archive_port =
             accepted.cluster.effective_backtrack_window().is_some().then(|| block.next_port()).transpose()?;
         if bootstraps && !args.supervise {
@@ -220,15 +225,12 @@ impl ReservedCluster {
             threads.push(thread);
         }
         let (sender, routes) = watch::channel(EndpointRoutes::default());
+        let key = data_dir::random_password()?;
         let setup = ClusterSetup {
             pending_restart: <_>::default(),
             settings_generation: SettingsGeneration { source: data_dir::random_password()?, number: 1 },
             sql_setup: SqlSetup::load(&layout)?,
-            console: ConsoleListener {
-                listener: console,
-                key: data_dir::random_password()?,
-                read_only: args.read_only,
-            },
+            console: console.map(|listener| ConsoleListener { listener, key, read_only: args.read_only }),
             args,
             layout,
             cluster,

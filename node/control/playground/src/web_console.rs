@@ -39,14 +39,14 @@ pub(crate) fn console_login(setup: &ClusterSetup) -> ConsoleLogin {
     ConsoleLogin { user, password, database }
 }
 
-/// Starts the console. It shows the views sent on the returned channel and stops when the sender is dropped.
+/// Starts the console, if there is one. It shows the views sent on the returned channel and stops when the sender is dropped.
 pub(crate) fn start(
     setup: &ClusterSetup,
     console_login: watch::Receiver<ConsoleLogin>,
     send_request: impl Fn(ControlRequest, ControlReplyTarget) + Send + Sync + 'static,
 ) -> io::Result<watch::Sender<Arc<ClusterView>>> {
-    let console_listener = &setup.console;
     let (sender, cluster) = watch::channel(Arc::new(cluster_view(setup)));
+    let Some(console_listener) = &setup.console else { return Ok(sender) };
     let (send_request, layout) = (Arc::new(send_request), setup.layout.clone());
     let past = restore_points::restore_points_provider(send_request.clone(), layout.clone());
     let act = move |action| -> ActionFuture {
@@ -151,7 +151,7 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
     });
     let cuts = setup.network.as_ref().map(crate::fault_proxy::ProxyNetwork::partitions).unwrap_or_default();
     let mut actions = Vec::new();
-    if !setup.console.read_only {
+    if !setup.args.read_only {
         actions.extend(["kill", "stop", "start", "pause", "resume", "lose_disk"]);
         actions.extend(setup.network.iter().flat_map(|_| ["cut", "heal"]));
         actions.extend((mode == ClusterMode::SingleMaster).then_some("fail_over"));

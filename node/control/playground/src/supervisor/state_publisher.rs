@@ -18,7 +18,7 @@ use crate::managed_process::NodeProcess;
 use crate::ports;
 use crate::process_config::ClusterSetup;
 use crate::status::{EndpointAddress, HostEntry, InstanceReport, StatusReport, StorageReport};
-use crate::web_console;
+use crate::web_console::{self, ConsoleListener};
 
 impl Supervisor {
     /// Recomputes the routes, updates the console, and responds to requests that wait for a change or for
@@ -132,7 +132,7 @@ impl Supervisor {
             applying_setup: self.setup.sql_setup.is_pending && self.instances().next().is_some(),
             instances: Vec::new(),
             storage: Vec::new(),
-            console: self.setup.console.url(),
+            console: self.setup.console.as_ref().and_then(ConsoleListener::url),
             partitions: self.setup.network.as_ref().map(ProxyNetwork::partitions),
             faults: self.faults(),
             hosts: self.host_entries(),
