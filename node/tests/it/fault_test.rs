@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::harness::{
     ClusterPermit, DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, members, name_of, poll,
-    query_value, run, signal,
+    processes_in, query_value, run, signal,
 };
 
 struct Outcome {
@@ -35,10 +35,7 @@ fn test(options: &[&str], script: &str) -> Outcome {
     let output =
         command.current_dir(&dir).env("TMPDIR", &temporary).stdin(Stdio::null()).output().expect("it starts");
     eprintln!("{}", String::from_utf8_lossy(&output.stderr));
-    let processes = fs::read_dir("/proc").expect("Linux has it").flatten();
-    let left = processes
-        .filter(|process| fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd == dir.path()));
-    let left: Vec<String> = left.map(|process| process.file_name().to_string_lossy().into_owned()).collect();
+    let left = processes_in(dir.path());
     signal("KILL", &left);
     assert_eq!((left.len(), fs::read_dir(temporary).expect("it exists").count()), (0, 0));
     Outcome {

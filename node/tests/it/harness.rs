@@ -477,6 +477,14 @@ pub(crate) fn playground(data: &Path, arguments: &[&str]) -> Output {
         .expect("the binary starts")
 }
 
+/// Returns the IDs of the processes that have this working directory.
+pub(crate) fn processes_in(dir: &Path) -> Vec<String> {
+    let all = std::fs::read_dir("/proc").expect("Linux has it").flatten();
+    let inside =
+        all.filter(|process| std::fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd == dir));
+    inside.map(|process| process.file_name().to_string_lossy().into_owned()).collect()
+}
+
 pub(crate) fn signal(name: &str, pids: &[String]) {
     if !pids.is_empty() {
         let mut kill = Command::new("kill");

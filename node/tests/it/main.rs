@@ -33,6 +33,7 @@ mod multi_master;
 mod name_case;
 mod partitions;
 mod playground;
+mod playground_run;
 mod prerequisites;
 mod promises_under_faults;
 mod protocol;
