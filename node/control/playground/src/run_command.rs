@@ -137,6 +137,10 @@ fn run_manifest(args: &RunArgs, fixture: &Fixture) -> Result<AuroraClusterManife
     if args.stale_reader && spec.instances < 2 {
         return Err(RunError::NoReplica("the manifest has one instance: set spec.instances to 2"));
     }
+    if spec.mode == ClusterMode::SingleMaster && spec.promotion_tiers.is_empty() {
+        // With the best tier, the first instance need not wait for other candidates in the first election.
+        spec.promotion_tiers.insert(fixture.source.cluster.name.instance(0), 0);
+    }
     // The manifest may have fields that the mode of `--mode` does not allow.
     let validated = manifest::validate_for_playground(manifest, fixture.source.origin.clone());
     Ok(validated.map_err(TestError::platform)?.manifest)

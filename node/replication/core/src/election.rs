@@ -287,6 +287,7 @@ impl Election {
         let only_resigned =
             stepped_down && holder.is_some_and(|holder| !self.is_unreachable(holder.incarnation));
         let first = match epoch {
+            Epoch(0) if self.is_preferred_writer() => 0,
             Epoch(0) => FIRST_WAIT_MS,
             _ if only_resigned => STEP_DOWN_GRACE_MS,
             _ => 0,
@@ -295,6 +296,11 @@ impl Election {
         // still a candidate.
         let rank = self.rank(holder.filter(|holder| holder.active).map(|holder| holder.incarnation))?;
         (waited >= first + RANK_STEP_MS * rank).then_some(Epoch(epoch.0 + 1))
+    }
+    /// Returns whether this instance has the best tier and the lowest ordinal. On a volume that has had no writer, no
+    /// candidate that appears later can rank before it.
+    fn is_preferred_writer(&self) -> bool {
+        self.instance(self.incarnation).is_some_and(|me| (me.tier, me.ordinal) == (0, 0))
     }
     /// Returns how many candidates rank before this instance, or `None` if no storage node lists it.
     fn rank(&self, holder: Option<Incarnation>) -> Option<u64> {

@@ -60,6 +60,15 @@ fn best_candidate_campaigns_immediately_and_the_next_waits() {
 }
 
 #[test]
+fn first_election_waits_unless_no_candidate_could_rank_higher() {
+    for (ordinal, tier, wait) in [(0, 0, 0), (0, 1, FIRST_WAIT_MS), (1, 0, FIRST_WAIT_MS)] {
+        let mut me = election(ordinal.into());
+        set_all_views(&mut me, &[], &[instance(ordinal, tier)]);
+        assert_eq!((0..=FIRST_WAIT_MS).find(|now| me.campaign(*now) == Some(Epoch(1))), Some(wait));
+    }
+}
+
+#[test]
 fn slightly_lagging_candidate_keeps_its_rank() {
     let at = |info: InstanceInfo, seq: u64| InstanceInfo { applied: up_to(0, seq), ..info };
     let mut me = election(1);
