@@ -381,9 +381,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             writer_slot: self.writer_slot().map(|stream| (stream.writer_slot, stream.epoch)),
             acquiring: self.is_acquiring(),
             // Until the instance has caught up once, its reads may miss commits from before it started.
-            following: self.links.feed.is_some()
-                && nodes_up >= self.config.quorum.read()
-                && self.lag_us.is_some(),
+            following: self.can_follow() && self.lag_us.is_some(),
             writer: self.current_writer(),
             instances: self.election.instances().to_vec(),
             health: self.election.detector.health(self.now),
@@ -391,6 +389,10 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             lag_us: self.lag_us,
             takeover: self.writer_state.takeover.clone(),
         }
+    }
+    /// Returns whether the instance has the connections that it needs to catch up.
+    fn can_follow(&self) -> bool {
+        self.links.feed.is_some() && self.coordinator.nodes_up() >= self.config.quorum.read()
     }
     fn current_writer(&self) -> Option<(String, Epoch)> {
         let holder =

@@ -72,7 +72,7 @@ pub(crate) struct ReadIndexTracker<A> {
     queue: Vec<ReadIndexWaiter<A>>,
     round: Option<ReadIndexRound<A>>,
     targets: Vec<ReadIndexTarget<A>>,
-    last_probe: Millis,
+    next_probe: Millis,
     /// A decaying maximum of recent round durations, so that one fast round does not hide a busy host.
     round_duration: Millis,
     feed_timeout: Millis,
@@ -89,7 +89,7 @@ impl<A> ReadIndexTracker<A> {
             queue: Vec::new(),
             round: None,
             targets: Vec::new(),
-            last_probe: 0,
+            next_probe: PROBE_MS,
             round_duration: 0,
             feed_timeout: FEED_TIMEOUT_MS,
         }
@@ -105,12 +105,16 @@ impl<A> ReadIndexTracker<A> {
     /// Queues a request that measures replication lag, unless one is running or the last one started less
     /// than [`PROBE_MS`] ago. Returns whether it was queued.
     pub(crate) fn start_probe_if_due(&mut self, now: Millis) -> bool {
-        let begins = now.saturating_sub(self.last_probe) >= PROBE_MS && !self.is_probing();
+        let begins = now >= self.next_probe && !self.is_probing();
         if begins {
-            self.last_probe = now;
+            self.next_probe = now + PROBE_MS;
             self.queue.push(ReadIndexWaiter { requester: None, since: now });
         }
         begins
+    }
+    /// Lets the next probe start without waiting for [`PROBE_MS`].
+    pub(crate) fn expedite_probe(&mut self) {
+        self.next_probe = 0;
     }
     fn is_probing(&self) -> bool {
         let round = self.round.iter().flat_map(|round| &round.waiting);

@@ -8,6 +8,10 @@ use crate::wire::{Request, RowBlock, SNAPSHOT_TOO_OLD};
 impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub(super) fn poll_read_index(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let now = self.now;
+        // A replica serves no client until its first probe has completed.
+        if self.mode() == ClusterMode::SingleMaster && self.lag_us.is_none() && self.can_follow() {
+            self.read_index.expedite_probe();
+        }
         if (self.writer_slot().is_none() || self.mode() == ClusterMode::MultiMaster)
             && self.read_index.start_probe_if_due(now)
         {

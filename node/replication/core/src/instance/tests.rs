@@ -48,6 +48,9 @@ struct InstanceHarness {
 
 impl InstanceHarness {
     fn new(mode: ClusterMode) -> InstanceHarness {
+        InstanceHarness::connected_at(1_000, mode)
+    }
+    fn connected_at(now: Millis, mode: ClusterMode) -> InstanceHarness {
         let quorum = quorum(ALL.len(), mode);
         let (incarnation, name, ordinal) = (Incarnation(5), "shop-0".to_owned(), 0);
         let (commit_timeout, read_timeout) = (TIMEOUT_MS, TIMEOUT_MS);
@@ -59,13 +62,8 @@ impl InstanceHarness {
             commit_timeout,
             read_timeout,
         });
-        let mut volume = InstanceHarness {
-            machine,
-            now: 1_000,
-            votes: accept,
-            answer_heartbeats: true,
-            actions: Vec::new(),
-        };
+        let mut volume =
+            InstanceHarness { machine, now, votes: accept, answer_heartbeats: true, actions: Vec::new() };
         for node in ALL {
             volume.deliver(InstanceEvent::NodeUp { node, near: false });
             volume.deliver(InstanceEvent::NodeReply(
@@ -158,6 +156,15 @@ impl InstanceHarness {
         self.position_of(|action| matches!(action, InstanceAction::Respond(SessionResponse::StepDown(_))))
             .is_some()
     }
+}
+
+#[test]
+fn new_replica_catches_up_as_soon_as_it_is_connected() {
+    let mut volume = InstanceHarness::connected_at(0, ClusterMode::SingleMaster);
+    volume.advance_time(10);
+    let probe =
+        volume.position_of(|action| matches!(action, InstanceAction::Broadcast(Request::ReadIndex { .. })));
+    assert!(probe.is_some() && !volume.machine.status().following);
 }
 
 #[test]
