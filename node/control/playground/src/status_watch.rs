@@ -7,8 +7,8 @@ use node_api::client::{ClientError, NodeClient};
 use node_api::{NodeStatus, WATCH_TIMEOUT_SECONDS};
 use tokio::time;
 
-/// Initial delay before reconnecting. It doubles up to the maximum.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
+/// Initial delay before reconnecting. It grows by a quarter up to the maximum, so that a node's start is noticed soon.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(320);
 
 /// Passes each status to `report` until the task is aborted. Reports `None` when the connection is lost.
@@ -28,7 +28,7 @@ pub(crate) async fn watch_node_status(address: SocketAddr, mut report: impl FnMu
             pause = RETRY_DELAY_MIN;
         }
         time::sleep(pause).await;
-        pause = (pause * 2).min(RETRY_DELAY_MAX);
+        pause = (pause + pause / 4).min(RETRY_DELAY_MAX);
     }
 }
 

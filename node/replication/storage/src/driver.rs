@@ -582,13 +582,18 @@ impl StorageDriver {
         self.published_at = Some(now);
         self.unpublished = false;
         let acceptor = self.state_machine.acceptor();
-        *self.shared.published.lock() = AcceptorStatus {
+        let status = AcceptorStatus {
             settled: acceptor.settled_positions(),
             undecided: acceptor.undecided_count(),
             log_bytes: self.log.as_ref().map_or(0, AcceptLog::disk_bytes),
             refusing: self.state_machine.proposal_refusal_reason(),
             generation: self.state_machine.generation().number,
         };
+        let is_refusing = status.refusing.is_some();
+        let previous = std::mem::replace(&mut *self.shared.published.lock(), status);
+        if previous.refusing.is_some() != is_refusing {
+            self.shared.readiness_changed.notify_one();
+        }
     }
 
     // ---- membership ----
@@ -621,6 +626,8 @@ impl StorageDriver {
         }
         *self.shared.membership.lock() = membership;
         self.shared.membership_changed.send_replace(());
+        // The membership decides whether the node votes, so this batch publishes the status without a delay.
+        (self.published_at, self.unpublished) = (None, true);
         self.state_machine.on_membership_persisted(membership, generation, &mut self.node, &mut self.actions);
     }
 }

@@ -160,8 +160,11 @@ async fn publish_status_loop(shared: Arc<StorageContext>, status: watch::Sender<
             *last = now;
             changed
         });
-        // Wake up on a membership change or after the interval.
-        drop(tokio::time::timeout(STATUS_INTERVAL, membership.changed()).await);
+        tokio::select! {
+            _ = membership.changed() => {}
+            () = shared.readiness_changed.notified() => {}
+            () = tokio::time::sleep(STATUS_INTERVAL) => {}
+        }
     }
 }
 

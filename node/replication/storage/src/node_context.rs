@@ -76,6 +76,8 @@ pub(crate) struct StorageContext {
     pub(crate) membership: Mutex<Membership>,
     /// Wakes the peer tasks when this node's membership changes.
     pub(crate) membership_changed: tokio::sync::watch::Sender<()>,
+    /// Notified when this node starts or stops refusing proposals.
+    pub(crate) readiness_changed: Notify,
     pub(crate) instances: Mutex<InstanceConnections>,
     pub(crate) writer_slots: Mutex<Vec<WriterSlotInfo>>,
     /// Notified when the writer slots or the connected instances change.
@@ -135,6 +137,7 @@ impl StorageContext {
             inbox: Inbox::default(),
             membership: Mutex::new(membership),
             membership_changed: tokio::sync::watch::Sender::new(()),
+            readiness_changed: Notify::new(),
             instances: Mutex::new(InstanceConnections::new(Millis::try_from(opened).unwrap_or(Millis::MAX))),
             writer_slots: Mutex::new(Vec::new()),
             topology_changed: Notify::new(),

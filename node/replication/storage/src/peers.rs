@@ -17,7 +17,9 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 const IDLE_INTERVAL: Duration = Duration::from_secs(3);
 /// How often this node exchanges its status with a peer while the storage nodes are forming a new volume. It
 /// is short, because the whole cluster waits for that.
-const FORMING_INTERVAL: Duration = Duration::from_millis(40);
+const FORMING_INTERVAL: Duration = Duration::from_millis(10);
+/// The first retry delay after this node's start, when its peers are usually starting too.
+const STARTUP_RETRY: Duration = Duration::from_millis(5);
 const RETRY_FIRST: Duration = Duration::from_millis(40);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// Retry delay after a peer refuses the connection, which usually needs a configuration change.
@@ -25,7 +27,7 @@ const REFUSED_RETRY: Duration = Duration::from_secs(5);
 
 /// Maintains a connection to a peer until the node stops.
 pub(crate) async fn maintain_connection(shared: Arc<StorageContext>, peer: StorageId, address: String) {
-    let mut retry = RETRY_FIRST;
+    let mut retry = STARTUP_RETRY;
     loop {
         let wait = match transport::connect(&address, shared.config.certificates.as_deref()).await {
             Ok((sender, receiver)) => {
