@@ -318,8 +318,10 @@ fn stale_reader_has_the_initial_data_and_no_later_write() {
     for statement in ["INSERT INTO t VALUES (2)", "CREATE DATABASE other", "CREATE TABLE other.t (n INT)"] {
         run(&mut writer, statement);
     }
-    let has_applied_all = || reader.query_drop("SELECT * FROM other.t").ok();
+    // A session whose default database is stale reads all databases from the snapshot.
+    let has_applied_all = || reader.query_drop("USE other").and_then(|()| reader.query_drop(COUNT_ROWS)).ok();
     poll(DEFAULT_TIMEOUT, has_applied_all).expect("other databases stay current");
+    run(&mut reader, "USE app");
     assert_eq!([&mut writer, &mut reader].map(|session| query_value(session, COUNT_ROWS)), [2, 1]);
     running.stop();
 }
