@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # usage: e2e/packages.sh FOLDER
-# Installs the .deb and the .tar.gz of a folder, each on a Debian of its own without Rust and without this checkout, and has
-# both run a cluster through a failover. It needs root, and mmdebstrap, which it installs.
+# Installs the .deb, the .tar.gz and the wheel of a folder, each on a Debian of its own without Rust and without this checkout,
+# and has each run a cluster through a failover. It needs root, and mmdebstrap, which it installs.
 set -euo pipefail
 packages=$(cd "$1" && pwd)
 checkout=$(cd "$(dirname "$0")/.." && pwd)
@@ -12,7 +12,11 @@ command -v mmdebstrap >/dev/null || {
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends mmdebstrap >/dev/null
 }
 (cd "$packages" && sha256sum --quiet --check SHA256SUMS)
-mmdebstrap --quiet --variant=minbase --include=default-mysql-client bookworm "$work/root.tar"
+mmdebstrap --quiet --variant=minbase --include=default-mysql-client,python3-venv bookworm "$work/root.tar"
+# The new Debian installs without a network, and has Python 3.11.
+python3 -m venv "$work/python"
+"$work/python/bin/pip" download --quiet --disable-pip-version-check --python-version 3.11 --only-binary :all: \
+  --constraint "$checkout/python/tests/requirements.txt" --dest "$work/dependencies" 'PyMySQL[rsa]' pytest
 
 cat >"$work/main-job.sh" <<'X'
 set -e
@@ -21,9 +25,8 @@ if command -v rustc || command -v cargo; then
   exit 1
 fi
 /packages/smoke_test.sh
-kubectl-aurora --help >/dev/null
-borealis-operator crd >/dev/null
 X
+operator_job='kubectl-aurora --help >/dev/null; borealis-operator crd >/dev/null'
 
 # in_debian NAME COMMAND: has a new one install, and do the main job. Whatever it began ends with it.
 in_debian() {
@@ -31,14 +34,21 @@ in_debian() {
   mkdir "$root"
   tar -C "$root" -xf "$work/root.tar" --exclude './dev/*'
   mkdir -p "$root/packages"
-  cp "$packages"/* "$work/main-job.sh" "$checkout/packages/smoke_test.sh" "$root/packages"
+  cp -r "$packages"/* "$work"/{main-job.sh,dependencies} "$checkout"/{packages/smoke_test.sh,e2e/wheel_test.py} "$root/packages"
   for device in null urandom; do cp -a "/dev/$device" "$root/dev/"; done
   unshare --mount --pid --fork --kill-child --mount-proc="$root/proc" \
     chroot "$root" /bin/bash -c "set -e; $2; . /packages/main-job.sh" || exit 1
   rm -rf "$root"
 }
 echo ".deb"
-in_debian deb 'dpkg --install /packages/*.deb >/dev/null'
+in_debian deb "dpkg --install /packages/*.deb >/dev/null; $operator_job"
 echo ".tar.gz"
 # shellcheck disable=SC2016 # The shell inside is to read it.
-in_debian archive 'tar -xzf /packages/*.tar.gz -C /opt; PATH=$PATH:$(echo /opt/borealis-*)'
+in_debian archive 'tar -xzf /packages/*.tar.gz -C /opt; PATH=$PATH:$(echo /opt/borealis-*); '"$operator_job"
+echo ".whl"
+# shellcheck disable=SC2016 # The shell inside is to read it.
+in_debian wheel 'python3 -m venv /opt/python
+  /opt/python/bin/pip --isolated install --quiet --no-index --find-links /packages/dependencies /packages/*.whl
+  /opt/python/bin/pytest --quiet /packages/wheel_test.py
+  echo "from a new virtual environment to a passing failover test: $SECONDS s"
+  PATH=$PATH:/opt/python/bin'

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # usage: packages/make.sh PROGRAMS OUT
-# Packs the programs of a folder for machines without Rust: a .tar.gz, a .deb where dpkg-deb is there, and their checksums.
+# Packs the programs of a folder for machines without Rust: a .tar.gz, a Python wheel, a .deb where dpkg-deb is there, and
+# their checksums.
 set -euo pipefail
 programs=$1 out=$2
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -31,8 +32,11 @@ lay_out "$work/$name" "$work/$name"
 tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c "$name" \
   | gzip -9n >"$out/$name.tar.gz"
 
-# The newest version of glibc's that the programs ask for.
-glibc=$(objdump -T "$programs"/borealis-{node,operator} | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1 | cut -d _ -f 2)
+# required_glibc PROGRAM...: prints the newest version of glibc that the programs ask for.
+required_glibc() { objdump -T "$@" | grep -o 'GLIBC_[0-9][0-9.]*' | sort -uV | tail -n 1 | cut -d _ -f 2; }
+python3 "$root/packages/python_wheel.py" "$work/$name" "$version" "$(required_glibc "$programs/borealis-node")" "$out"
+
+glibc=$(required_glibc "$programs"/borealis-{node,operator})
 if command -v dpkg-deb >/dev/null; then
   package=$work/deb
   lay_out "$package/usr/bin" "$package/usr/share/doc/borealis"

@@ -1,5 +1,5 @@
-# A tag such as v0.2.0 publishes the packages and the Helm charts as a release, and the image as :0.2.0 for amd64 and
-# arm64. The workflow needs only the repository's own token.
+# A tag such as v0.2.0 publishes the packages, the Python wheels and the Helm charts as a release, and the image as
+# :0.2.0 for amd64 and arm64. The workflow needs only the repository's own token.
 name: release
 on:
   push:

@@ -1,0 +1,177 @@
+"""The database of one pytest process, and the handle that a test gets for it.
+
+Each process has its own cluster, so even a failover cannot reach another worker's test.
+"""
+
+import time
+import warnings
+from contextlib import closing
+from dataclasses import replace
+
+from borealis_db.cluster import Cluster
+from borealis_db.dump import load_database
+from borealis_db.endpoints import BorealisError, Session, quote_name
+
+TEMPLATE = "borealis_template"
+SETTINGS = "lock_wait_timeout = 2"
+LOCK_WAIT_TIMEOUT, UNKNOWN_THREAD = 1205, 1094
+RECOVERY_TIMEOUT_SECONDS = 60
+POLL_INTERVAL_SECONDS = 0.02
+
+
+class WorkerDatabase:
+    def __init__(self, cluster: Cluster, statements: list[str], *, has_stale_reader: bool) -> None:
+        self.endpoints = cluster.endpoints
+        self.name = quote_name(self.endpoints.writer.database)
+        self._cluster, self._has_stale_reader, self._is_reader_held = cluster, has_stale_reader, False
+        # The reader endpoint leads to only one replica at a time, so each instance gets its own session.
+        status = cluster.status()
+        self._is_multi_master = status["mode"] == "MultiMaster"
+        self._sessions = [
+            Session(replace(self.endpoints.writer, port=instance["port"]), SETTINGS) for instance in status["instances"]
+        ]
+        self._writers: list[Session] = []
+        # Whether an instance has restarted or changed its role since the reader was last prepared.
+        self._has_recovered = False
+        load_database(self.endpoints.writer, TEMPLATE, statements)
+        self._find_roles()
+        self._writers[0].query(f"DROP DATABASE {self.name}")
+        self._writers[0].query(f"CREATE DATABASE {self.name} FROM TEMPLATE {TEMPLATE}")
+        self.prepare_reader()
+
+    def close(self) -> None:
+        for session in self._sessions:
+            session.close()
+
+    def reset(self) -> None:
+        self._find_roles()
+        killed = self._kill_transactions("trx_rows_modified > 0 OR trx_rows_locked > 0")
+        try:
+            self._writers[0].query(f"RESET DATABASE {self.name}")
+        except BorealisError as error:
+            if error.code != LOCK_WAIT_TIMEOUT:
+                raise
+            # A transaction that has only read a table blocks the reset of its definition.
+            killed += self._kill_transactions("TRUE")
+            self._writers[0].query(f"RESET DATABASE {self.name}")
+        self.prepare_reader()
+        if killed:
+            message = f"Borealis closed {killed} connection(s) on which an earlier test had left a transaction open"
+            warnings.warn(message, RuntimeWarning, stacklevel=1)
+
+    def prepare_reader(self) -> None:
+        """Lets the replicas catch up, so that no test reads the data of the previous one."""
+        self.set_reader_held(is_held=self._has_stale_reader)
+
+    def set_reader_held(self, *, is_held: bool) -> None:
+        self._find_roles()
+        if is_held:
+            self._require_replica("a stale reader")
+        if self._has_recovered and self._replicas:
+            # Connections through the reader endpoint may now be on the writer, where no test could hold their reads.
+            clients = "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND db IS NOT NULL"
+            kill_connections(self._writers[0], self._writers[0].column(clients))
+        self._has_recovered = False
+        hold = f"SIMULATE STALE READS IN DATABASE {self.name} FOR INTERVAL 1 HOUR"
+        for replica in self._replicas:
+            replica.query(f"ALTER SYSTEM {hold if is_held else f'END STALE READS IN DATABASE {self.name}'}")
+        self._is_reader_held = is_held
+
+    def add_rule(self, rule: str) -> None:
+        self._find_roles()
+        self._writers[0].query(f"ALTER SYSTEM SIMULATE {rule}")
+
+    def end_rules(self) -> list[str]:
+        """Returns the rules that never fired."""
+        self._find_roles()
+        return [rule for rule, hits, *_ in self._writers[0].query("ALTER SYSTEM END SIMULATION") if hits == "0"]
+
+    def fail_over(self) -> None:
+        self._find_roles()
+        self._require_replica("a failover")
+        self._cluster.playground("failover")
+        self.set_reader_held(is_held=self._is_reader_held)
+
+    def _require_replica(self, purpose: str) -> None:
+        if not self._replicas:
+            raise BorealisError(f"{purpose} needs a single-master cluster with at least two instances")
+
+    def _kill_transactions(self, condition: str) -> int:
+        query = f"SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE ({condition})"
+        query += " AND trx_mysql_thread_id <> CONNECTION_ID()"
+        return sum(kill_connections(writer, writer.column(query)) for writer in self._writers)
+
+    def _find_roles(self) -> None:
+        """Waits until all instances answer and the endpoints lead to their roles. A fault may have restarted them."""
+        deadline = time.monotonic() + RECOVERY_TIMEOUT_SECONDS
+        while True:
+            try:
+                return self._read_roles()
+            except BorealisError as error:
+                self._has_recovered = True
+                if time.monotonic() > deadline:
+                    raise BorealisError(
+                        f"the cluster is not ready after {RECOVERY_TIMEOUT_SECONDS} s: {error}"
+                    ) from None
+            time.sleep(POLL_INTERVAL_SECONDS)
+
+    def _read_roles(self) -> None:
+        writers = [session for session in self._sessions if is_writer(session)]
+        if len(writers) != (len(self._sessions) if self._is_multi_master else 1):
+            raise BorealisError(f"it has {len(writers)} writers")
+        self._has_recovered |= self._writers not in ([], writers)
+        self._writers, self._replicas = writers, [session for session in self._sessions if session not in writers]
+        if self._has_recovered and self._replicas:
+            for endpoint in (self.endpoints.writer, self.endpoints.reader):
+                with closing(Session(endpoint, SETTINGS)) as session:
+                    if is_writer(session) != (endpoint == self.endpoints.writer):
+                        raise BorealisError(f"port {endpoint.port} leads to an instance with another role")
+
+
+def is_writer(session: Session) -> bool:
+    return session.column("SELECT @@innodb_read_only") == ["0"]
+
+
+def kill_connections(session: Session, connection_ids: list[str]) -> int:
+    for connection_id in connection_ids:
+        try:
+            session.query(f"KILL {connection_id}")
+        except BorealisError as error:
+            if error.code != UNKNOWN_THREAD:
+                raise
+    return len(connection_ids)
+
+
+class Borealis:
+    """One test's database and faults. The test fails if a fault that it has asked for never fires."""
+
+    def __init__(self, database: WorkerDatabase) -> None:
+        self._database = database
+        self.writer = database.endpoints.writer
+        self.reader = database.endpoints.reader
+        self.writers = database.endpoints.writers
+
+    def lose_commit_reply(self, *, table: str | None = None, times: int = 1) -> None:
+        """The next commit succeeds, but its connection closes before the reply."""
+        self.simulate("DISCONNECT AFTER COMMIT", table=table, times=times)
+
+    def cause_conflict(self, *, table: str | None = None, times: int = 1) -> None:
+        """The next commit is rolled back with error 1213."""
+        self.simulate("ERROR 1213 BEFORE COMMIT", table=table, times=times)
+
+    def simulate(self, fault: str, *, table: str | None = None, times: int = 1) -> None:
+        """Adds any fault rule, such as `ERROR 1205 BEFORE WRITE`."""
+        scope = f"ON {self._database.name}.{quote_name(table)}" if table else f"IN DATABASE {self._database.name}"
+        self._database.add_rule(f"{fault} {scope} TIMES {times}")
+
+    def hold_reader(self) -> None:
+        """The reader sees all commits so far, and no later ones."""
+        self._database.set_reader_held(is_held=True)
+
+    def release_reader(self) -> None:
+        """The reader sees all commits so far, and follows the writer again."""
+        self._database.set_reader_held(is_held=False)
+
+    def fail_over(self) -> None:
+        """Promotes a replica, and closes its connections and the old writer's. A held reader is held again."""
+        self._database.fail_over()

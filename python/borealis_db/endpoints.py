@@ -1,0 +1,102 @@
+"""The addresses of a database, and the plugin's own connections to it.
+
+pytest loads this package in every suite of the environment, so the driver is imported only when it is needed.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Self
+from urllib.parse import quote, unquote, urlsplit
+
+if TYPE_CHECKING:
+    import pymysql
+
+
+class BorealisError(Exception):
+    """The plugin could not prepare the database or inject a fault. `code` is MySQL's error code, if there is one."""
+
+    def __init__(self, message: str, code: int | None = None) -> None:
+        super().__init__(message)
+        self.code = code
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    host: str
+    port: int
+    user: str
+    password: str = field(repr=False)
+    database: str
+
+    @classmethod
+    def from_url(cls, url: str) -> Self:
+        parts = urlsplit(url)
+        user, password = unquote(parts.username or ""), unquote(parts.password or "")
+        return cls(parts.hostname or "", parts.port or 3306, user, password, parts.path.removeprefix("/"))
+
+    def url(self, scheme: str = "mysql") -> str:
+        """For SQLAlchemy, pass a scheme such as `mysql+pymysql`."""
+        login = f"{quote(self.user, safe='')}:{quote(self.password, safe='')}"
+        return f"{scheme}://{login}@{self.host}:{self.port}/{self.database}"
+
+    def connect(self, **options: Any) -> "pymysql.Connection":
+        """Opens a PyMySQL connection, which the caller closes."""
+        import pymysql
+
+        # Preparing TLS would take most of the time of a connection.
+        use_tls = any(name.startswith("ssl") for name in options)
+        return pymysql.connect(**{**vars(self), "ssl_disabled": not use_tls, **options})
+
+
+@dataclass(frozen=True)
+class Endpoints:
+    """In multi-master mode, `writers` has every instance, and `writer` and `reader` are the first one."""
+
+    writer: Endpoint
+    reader: Endpoint
+    writers: tuple[Endpoint, ...]
+
+    @classmethod
+    def from_environment(cls, environment: Mapping[str, str]) -> Self:
+        return cls(
+            Endpoint.from_url(environment["DATABASE_URL"]),
+            Endpoint.from_url(environment["DATABASE_READER_URL"]),
+            tuple(map(Endpoint.from_url, environment["DATABASE_WRITER_URLS"].split(","))),
+        )
+
+    def format(self, template: str) -> str:
+        """Fills in the value of a variable in `borealis_env`."""
+        return template.format(**vars(self.writer), reader_port=self.reader.port)
+
+
+class Session:
+    """A connection in autocommit mode that returns values as text or bytes. It reopens after it has been lost."""
+
+    def __init__(self, endpoint: Endpoint, settings: str) -> None:
+        self._endpoint, self._settings = endpoint, settings
+        self._connection: pymysql.Connection | None = None
+
+    def query(self, statement: str) -> list[tuple[Any, ...]]:
+        import pymysql
+
+        try:
+            if not (self._connection and self._connection.open):
+                self._connection = self._endpoint.connect(
+                    database=None, autocommit=True, conv={}, init_command=f"SET {self._settings}"
+                )
+            with self._connection.cursor() as cursor:
+                cursor.execute(statement)
+                return list(cursor.fetchall())
+        except pymysql.MySQLError as error:
+            raise BorealisError(f"{statement[:200]} failed: {error}", error.args[0]) from None
+
+    def column(self, statement: str) -> list[Any]:
+        return [row[0] for row in self.query(statement)]
+
+    def close(self) -> None:
+        if self._connection and self._connection.open:
+            self._connection.close()
+
+
+def quote_name(name: str) -> str:
+    return "`" + name.replace("`", "``") + "`"

@@ -1,0 +1,86 @@
+"""Runs a suite's migrations in a scratch cluster, and caches the result as a dump.
+
+A run that finds no cached dump loads the new one too, so the first run and later runs get the same database.
+"""
+
+import fcntl
+import hashlib
+import json
+import os
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from borealis_db import dump
+from borealis_db.cluster import Cluster, run_command
+from borealis_db.endpoints import BorealisError, Endpoint, Session
+from borealis_db.settings import Settings
+
+MAX_CACHED_DUMPS = 8
+# The playground records its init scripts here.
+SETUP_DATABASE = "borealis_operator"
+
+
+@dataclass(frozen=True)
+class Migration:
+    """A migration in Python. Its result depends only on `files`, `values` and `borealis_migration_files`."""
+
+    run: Callable[[Endpoint], object]
+    files: Sequence[Path] = ()
+    values: Sequence[str] = ()
+    # Otherwise only `borealis_migration_files` can say which files it reads.
+    has_known_inputs: bool = False
+
+
+def migrated_dump(settings: Settings, migration: Migration | None, cluster: Cluster, cache: Path | None) -> list[str]:
+    has_unknown_inputs = settings.setup or (migration and not migration.has_known_inputs)
+    if not cache or (has_unknown_inputs and not settings.migration_files):
+        return migrate(settings, migration, cluster)
+    path = cache / f"{cache_key(settings, migration, cluster)}.json"
+    # Other workers wait here. The kernel releases the lock of a worker that dies.
+    with (cache / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            statements: list[str] = json.loads(path.read_text())
+        except (FileNotFoundError, ValueError):
+            # An interrupted write leaves invalid JSON.
+            statements = migrate(settings, migration, cluster)
+            path.write_text(json.dumps(statements))
+        path.touch()
+        for old in sorted(cache.glob("*.json"), key=os.path.getmtime)[:-MAX_CACHED_DUMPS]:
+            old.unlink()
+    return statements
+
+
+def cache_key(settings: Settings, migration: Migration | None, cluster: Cluster) -> str:
+    files = [Path(dump.__file__), *settings.manifests, *settings.init_files, *settings.migration_files]
+    values = [run_command([cluster.binary, "--version"]), settings.mode, settings.setup, *settings.variables.items()]
+    if migration:
+        files += migration.files
+        values += migration.values
+    contents = [(os.path.relpath(file, settings.root), hashlib.sha256(file.read_bytes()).hexdigest()) for file in files]
+    return hashlib.sha256(json.dumps([values, contents]).encode()).hexdigest()
+
+
+def migrate(settings: Settings, migration: Migration | None, cluster: Cluster) -> list[str]:
+    init_options = [f"--init={file}" for file in settings.init_files]
+    with closing(Cluster([*settings.cluster_options(), *init_options])) as scratch:
+        writer = scratch.endpoints.writer
+        if settings.setup:
+            environment = scratch.environment | settings.environment(scratch.endpoints)
+            run_command(["sh", "-c", settings.setup], environment, cwd=str(settings.root))
+        if migration:
+            migration.run(writer)
+        if outside := global_objects(writer) - global_objects(cluster.endpoints.writer):
+            raise BorealisError(
+                f"the migrations created {', '.join(sorted(outside))}, but only the database {writer.database} is"
+                " kept. Declare other databases and accounts in the manifest of borealis_manifest."
+            )
+        return dump.dump_database(writer)
+
+
+def global_objects(endpoint: Endpoint) -> set[str]:
+    with closing(Session(endpoint, dump.SETTINGS)) as session:
+        databases = {f"the database {name}" for name in session.column("SHOW DATABASES") if name != SETUP_DATABASE}
+        return databases | {f"the account {name}" for name in session.column("SELECT user FROM mysql.user")}

@@ -1,0 +1,161 @@
+"""Runs pytest with the plugin, as a user does, on the suites in suites/ and on small ones."""
+
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+SUITES = Path(__file__).parent / "suites"
+TIMEOUT_SECONDS = 240
+USES_DATABASE = "def test_database(borealis): pass"
+
+
+@pytest.fixture(autouse=True)
+def load_plugin(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: ARG001
+    """Stands in for the wheel's entry point."""
+    monkeypatch.setenv("PYTEST_PLUGINS", "borealis_db.plugin")
+
+
+def run(pytester: pytest.Pytester, *arguments: str) -> pytest.RunResult:
+    return pytester.runpytest_subprocess(*arguments, timeout=TIMEOUT_SECONDS)
+
+
+def migration_count(pytester: pytest.Pytester) -> int:
+    return len((pytester.path / "migrations.log").read_text().splitlines())
+
+
+def append(path: Path, text: str) -> None:
+    path.write_text(path.read_text() + text)
+
+
+def test_workers_and_runs_share_one_migration(pytester: pytest.Pytester) -> None:
+    shutil.copytree(SUITES / "plain", pytester.path, dirs_exist_ok=True)
+    # Each worker runs every test, including the failovers.
+    run(pytester, "-n2", "--dist=each", "test_database.py", "test_replica.py").assert_outcomes(passed=2 * 13)
+    run(pytester, "--borealis-stale-reader", "test_stale_reader.py").assert_outcomes(passed=2)
+    assert migration_count(pytester) == 1
+
+    (dump,) = pytester.path.glob(".pytest_cache/d/borealis/*.json")
+    dump.write_bytes(dump.read_bytes()[:100])
+    run(pytester, "-k", "initial_data and 0").assert_outcomes(passed=1)
+    assert migration_count(pytester) == 2
+
+    append(pytester.path / "migrations/1.sql", "-- A change\n")
+    run(pytester, "-k", "initial_data and 0").assert_outcomes(passed=1)
+    assert migration_count(pytester) == 3
+
+
+def test_multi_master(pytester: pytest.Pytester) -> None:
+    shutil.copytree(SUITES / "plain", pytester.path, dirs_exist_ok=True)
+    result = run(pytester, "--borealis-mode=multi-master", "test_database.py", "test_multi_master.py")
+    result.assert_outcomes(passed=12)
+
+
+def test_django(pytester: pytest.Pytester) -> None:
+    shutil.copytree(SUITES / "django_project", pytester.path, dirs_exist_ok=True)
+    run(pytester, "-n2").assert_outcomes(passed=9)
+    run(pytester).assert_outcomes(passed=9)
+    assert migration_count(pytester) == 1
+
+    append(pytester.path / "shop/migrations/0001_initial.py", "# A change\n")
+    run(pytester, "-k", "conflict").assert_outcomes(passed=1)
+    assert migration_count(pytester) == 2
+
+
+def test_django_refuses_a_database_that_it_cannot_replace(pytester: pytest.Pytester) -> None:
+    shutil.copytree(SUITES / "django_project", pytester.path, dirs_exist_ok=True)
+    append(pytester.path / "settings.py", 'DATABASES["other"] = {"ENGINE": "django.db.backends.mysql"}\n')
+    result = run(pytester, "-k", "conflict")
+    result.assert_outcomes(errors=1)
+    result.stdout.fnmatch_lines(["*'other'* is a second database*"])
+
+
+def test_a_test_cannot_leave_faults_or_transactions_behind(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("""
+        leaked = []
+
+        def test_unfired_fault(borealis):
+            borealis.cause_conflict()
+
+        def test_failure_with_a_fault_and_a_transaction(borealis):
+            leaked.append(borealis.writer.connect())
+            leaked[0].query("CREATE TABLE t (id INT PRIMARY KEY)")
+            leaked[0].query("INSERT INTO t VALUES (1)")
+            borealis.lose_commit_reply()
+            assert False, "its own failure"
+
+        def test_next(borealis):
+            with borealis.writer.connect(autocommit=True) as connection:
+                connection.query("CREATE TABLE t (id INT PRIMARY KEY)")
+                connection.query("INSERT INTO t VALUES (1)")
+    """)
+    result = run(pytester)
+    result.assert_outcomes(failed=2, passed=1, warnings=1)
+    result.stdout.fnmatch_lines(["This fault never fired*1213*", "*its own failure", "*left a transaction open"])
+
+
+@pytest.mark.parametrize(
+    ("setting", "message"),
+    [
+        ("borealis_setup = echo no such revision; exit 3", "no such revision"),
+        ("borealis_init = account.sql", "*the migrations created the account shop, but*"),
+    ],
+)
+def test_a_failed_migration_is_reported_and_not_cached(pytester: pytest.Pytester, setting: str, message: str) -> None:
+    pytester.makeini(f"[pytest]\nborealis_migration_files = account.sql\n{setting}")
+    pytester.makefile(".sql", account="CREATE USER shop;")
+    pytester.makepyfile(USES_DATABASE)
+    result = run(pytester)
+    result.assert_outcomes(errors=1)
+    result.stdout.fnmatch_lines([message])
+    assert not list(pytester.path.glob(".pytest_cache/d/borealis/*.json"))
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ("borealis_mode = both", "borealis_mode is 'both'; use single-master or multi-master"),
+        ("borealis_mode = multi-master\nborealis_stale_reader = true", "a stale reader needs single-master mode*"),
+        ("borealis_stale_reader = often", "borealis_stale_reader: *; use true or false"),
+        ("borealis_init = schema.sql", "borealis_init: no file matches */schema.sql"),
+        ("borealis_migration_files = db/*.py", "borealis_migration_files: no file matches */db/*.py"),
+        ("borealis_manifest = cluster.yaml", "borealis_manifest: */cluster.yaml is not a file"),
+        ("borealis_manifest = tox.ini\nborealis_env = PORT={port}", "the cluster did not start:"),
+        ("borealis_env = URL={url}", "borealis_env has 'URL={url}'; use NAME=VALUE*"),
+        ("borealis_django = true", "borealis_django needs pytest-django*"),
+    ],
+)
+def test_bad_settings_are_named(pytester: pytest.Pytester, settings: str, message: str) -> None:
+    pytester.makeini(f"[pytest]\n{settings}")
+    result = pytester.runpytest_inprocess("-p", "no:django")
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
+    result.stderr.fnmatch_lines([f"ERROR: {message}"])
+
+
+def test_other_suites_are_unaffected(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOREALIS_NODE", "missing")
+    pytester.makepyfile(f"import sys\ndef test_other(): assert 'pymysql' not in sys.modules\n{USES_DATABASE}")
+    result = run(pytester)
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*BOREALIS_NODE is missing, which is not an executable file"])
+
+
+def test_a_killed_run_leaves_no_cluster(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("""
+        import os, pathlib, signal
+        from borealis_db.plugin import CLUSTER
+
+        def test_killed(borealis, pytestconfig):
+            directory = pytestconfig.stash[CLUSTER].environment["BOREALIS_PLAYGROUND_DIR"]
+            assert os.path.isdir(directory)
+            pathlib.Path("directory").write_text(directory)
+            os.kill(os.getpid(), signal.SIGKILL)
+    """)
+    assert subprocess.run([sys.executable, "-m", "pytest"], check=False, timeout=TIMEOUT_SECONDS).returncode == -9
+    directory, deadline = Path((pytester.path / "directory").read_text()), time.monotonic() + TIMEOUT_SECONDS
+    while directory.exists():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
