@@ -155,8 +155,9 @@ async fn rows_that_differ_from_the_majority_are_repaired() {
     }
     let right = clients[0].rows(at(COUNT)).await;
     assert_eq!(right.len(), COUNT as usize);
+    // Nodes compare rows only in the same purge stage, and the restarted one has no instance that lets it advance.
     for node in &mut nodes {
-        node.wait_for("rows", |status| status.applied == at(COUNT)).await;
+        node.wait_for("rows", |status| status.purging && status.applied == at(COUNT)).await;
     }
     nodes.pop().expect("three nodes").stop().await;
     let wrong = |seq: u64, value: &'static str| RowVersion {
