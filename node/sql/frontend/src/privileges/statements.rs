@@ -85,7 +85,10 @@ impl Binder<'_> {
             Ast::CopyDatabase { name, .. } => {
                 principal()?.require_on_database(Privileges::CREATE.union(Privileges::INSERT), name)
             }
-            Ast::ResetDatabase(name) => principal()?.require_on_database(Privileges::DROP, name),
+            Ast::ResetDatabase(name) => {
+                let privileges = Privileges::DROP.union(Privileges::CREATE).union(Privileges::INSERT);
+                principal()?.require_on_database(privileges, name)
+            }
             Ast::AlterDatabase(name, _) => {
                 principal()?.require_on_database(Privileges::ALTER, &self.resolve_database(name.as_deref())?)
             }

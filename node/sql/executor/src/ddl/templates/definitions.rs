@@ -96,23 +96,34 @@ impl<'a> DefinitionCopier<'a> {
     /// Replaces the template's name where it qualifies an object in stored SQL text.
     fn rename_database(&self, text: &str, sql_mode: &str) -> SqlResult<String> {
         let tokens = tokenize(text, SqlMode::from_stored(sql_mode).with_version(self.version))?;
-        let is_dot = |at: usize| tokens.get(at).is_some_and(|token| token.tok == TokenKind::Op("."));
+        let is_op = |at: usize, op| tokens.get(at).is_some_and(|token| token.tok == TokenKind::Op(op));
+        let is_dot = |at: usize| is_op(at, ".");
         let named =
             (0..tokens.len()).filter(|at| identifier(&tokens[*at]).as_ref() == Some(&self.template.name));
         let (qualifiers, others): (Vec<usize>, Vec<usize>) =
             named.partition(|at| is_dot(at + 1) && !at.checked_sub(1).is_some_and(is_dot));
-        let is_object =
-            |name: String| self.tables.contains_key(&name) || self.routines.contains(&name.to_lowercase());
-        // If a table or an alias may have the template's name too, `name.x` can also be one of its columns.
-        let names_database = |at: &usize| {
-            others.is_empty()
-                || is_dot(at + 3)
-                || tokens.get(at + 2).and_then(identifier).is_some_and(is_object)
-        };
         let (mut renamed, quoted) = (text.to_owned(), quote_identifier(self.copy));
-        for at in qualifiers.into_iter().filter(names_database).rev() {
-            renamed.replace_range(tokens[at].start..tokens[at].end, &quoted);
+        for at in qualifiers.into_iter().rev() {
+            // If a table or an alias may have the template's name too, `name.x` can also be one of its columns.
+            let is_no_column = is_op(at + 3, ".") || is_op(at + 3, "(");
+            if others.is_empty() || is_no_column || self.is_object(tokens.get(at + 2))? {
+                renamed.replace_range(tokens[at].start..tokens[at].end, &quoted);
+            }
         }
         Ok(renamed)
+    }
+
+    /// Returns whether a name is that of a table or routine, and not of a column. Fails if it could be either.
+    fn is_object(&self, token: Option<&Token>) -> SqlResult<bool> {
+        let Some(name) = token.and_then(identifier) else { return Ok(false) };
+        let is_object = self.tables.contains_key(&name) || self.routines.contains(&name.to_lowercase());
+        if is_object != self.tables.values().any(|table| table.column(&name).is_some()) {
+            return Ok(is_object);
+        }
+        Err(SqlError::unsupported(format!(
+            "a template whose stored SQL has {0}.{name}, where {0} can be the database or a table; \
+             give the template another name",
+            self.template.name
+        )))
     }
 }

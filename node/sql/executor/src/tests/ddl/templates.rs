@@ -41,6 +41,8 @@ fn the_reads_of_a_reset_do_not_depend_on_the_unchanged_tables() {
         let table =
             |n| format!("CREATE TABLE t{n} (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO t{n} VALUES ();");
         let mut client = copy_of(&server, &(0..tables).map(table).collect::<String>());
+        // The first statement that looks for foreign keys reads each new definition.
+        client.run("DELETE FROM t0");
         let mut reset = |table: &str| {
             client.run(&format!("INSERT INTO {table} VALUES ()"));
             let before = server.store.reads();
@@ -76,15 +78,18 @@ fn stored_sql_refers_to_the_copy_even_if_a_table_has_the_name_of_the_template() 
     let server = TestServer::new();
     let mut client = copy_of(
         &server,
-        "CREATE TABLE test (id INT, test INT); INSERT INTO test VALUES (1, 2); CREATE DATABASE other; \
+        "CREATE TABLE test (id INT, n INT); INSERT INTO test VALUES (1, 2); CREATE DATABASE other; \
          CREATE FUNCTION f() RETURNS INT RETURN (SELECT MAX(test.id) FROM test.test); \
-         CREATE VIEW v AS SELECT test.id, test.test.test, test.f() AS f, 'test.test' AS s FROM test.test; \
+         CREATE VIEW v AS SELECT test.id, test.test.n, test.f() AS f, 'test.test' AS s FROM test.test; \
          CREATE VIEW other.v AS SELECT id FROM test",
     );
-    client.run("UPDATE test SET id = 5, test = 6; CREATE DATABASE outer_copy FROM TEMPLATE other");
+    client.run("UPDATE test SET id = 5, n = 6; CREATE DATABASE outer_copy FROM TEMPLATE other");
     assert_eq!(client.rows("TABLE v"), "5,6,5,test.test");
     assert_eq!(client.rows("TABLE test.v"), "1,2,1,test.test");
     assert_eq!(client.rows("TABLE outer_copy.v"), "1");
+
+    client.run("ALTER TABLE test.test ADD test INT");
+    assert!(client.error("RESET DATABASE work").1.contains("test can be the database or a table"));
 }
 
 #[test]
@@ -129,8 +134,11 @@ fn an_account_copies_only_what_it_could_dump_and_load() {
     let create = ["CREATE ON work.*", "INSERT ON work.*", "SELECT ON test.t", "SELECT ON test.*"];
     needs("CREATE DATABASE work FROM TEMPLATE test", &create);
     needs("RESET DATABASE work", &["DROP ON work.*"]);
+    admin.run("REVOKE CREATE, INSERT ON work.* FROM web");
+    needs("RESET DATABASE work", &create[..2]);
     admin.run("CREATE VIEW v AS TABLE t");
-    needs("RESET DATABASE work", &["SHOW VIEW ON test.*", "CREATE VIEW ON work.*", "SET_USER_ID ON *.*"]);
+    let view = ["SHOW VIEW ON test.*", "CREATE VIEW ON work.*", "SET_USER_ID ON *.*", "SYSTEM_USER ON *.*"];
+    needs("RESET DATABASE work", &view);
     admin.run("CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 1");
     needs("RESET DATABASE work", &["TRIGGER ON test.*", "TRIGGER ON work.*"]);
     admin.run("CREATE PROCEDURE p() DO 1");
@@ -138,7 +146,7 @@ fn an_account_copies_only_what_it_could_dump_and_load() {
 }
 
 #[test]
-fn ddl_in_another_database_causes_no_catalog_reads_for_a_cached_query() {
+fn ddl_in_another_database_causes_no_reads_of_definitions_for_a_cached_query() {
     let server = TestServer::new();
     let (mut client, mut other) = (copy_of(&server, SHOP), server.client());
     let mut reads = || {
@@ -146,7 +154,8 @@ fn ddl_in_another_database_causes_no_catalog_reads_for_a_cached_query() {
         client.run("SELECT n FROM a JOIN b ON id = b.a");
         server.store.reads() - before
     };
-    let (_, cached) = (reads(), reads());
+    // After any change of the catalog, a session also reads the fault rules.
+    let (_, cached) = (reads(), reads() + 1);
     other.run("ALTER TABLE a ADD c INT");
     assert_eq!(reads(), cached);
     other.run("ALTER TABLE work.a ADD c INT");
