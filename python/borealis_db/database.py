@@ -14,9 +14,13 @@ from borealis_db.endpoints import BorealisError, Session, quote_name
 
 TEMPLATE = "borealis_template"
 SETTINGS = "lock_wait_timeout = 2"
-LOCK_WAIT_TIMEOUT, UNKNOWN_THREAD = 1205, 1094
+CLIENTS = "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND command <> 'Daemon'"
+BUSY_CLIENTS = f"{CLIENTS} AND command <> 'Sleep'"
+CLIENTS_IN_TRANSACTION = f"{CLIENTS} AND id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)"
+UNKNOWN_DATABASE, UNKNOWN_THREAD, NOT_A_COPY, LOCK_WAIT_TIMEOUT, UNKNOWN_ROUTINE = 1049, 1094, 1105, 1205, 1305
+STATEMENT_TIMEOUT_SECONDS = 2
 RECOVERY_TIMEOUT_SECONDS = 60
-POLL_INTERVAL_SECONDS = 0.02
+POLL_INTERVAL_SECONDS = 0.005
 
 
 class WorkerDatabase:
@@ -33,10 +37,16 @@ class WorkerDatabase:
         self._writers: list[Session] = []
         # Whether an instance has restarted or changed its role since the reader was last prepared.
         self._has_recovered = False
-        load_database(self.endpoints.writer, TEMPLATE, statements)
         self._find_roles()
-        self._writers[0].query(f"DROP DATABASE {self.name}")
-        self._writers[0].query(f"CREATE DATABASE {self.name} FROM TEMPLATE {TEMPLATE}")
+        try:
+            load_database(self.endpoints.writer, TEMPLATE, statements)
+        except BorealisError as error:
+            if error.code != UNKNOWN_ROUTINE:
+                raise
+            # A view names a function with its database, so the function must exist there too.
+            for name in (self.endpoints.writer.database, TEMPLATE):
+                load_database(self.endpoints.writer, name, statements)
+        self._copy_template()
         self.prepare_reader()
 
     def close(self) -> None:
@@ -45,18 +55,22 @@ class WorkerDatabase:
 
     def reset(self) -> None:
         self._find_roles()
-        killed = self._kill_transactions("trx_rows_modified > 0 OR trx_rows_locked > 0")
+        killed = 0
+        for session in self._sessions:
+            # A statement whose client has timed out could still commit, and an old snapshot has an earlier test's rows.
+            running = wait_until_gone(session, BUSY_CLIENTS, session.column(BUSY_CLIENTS), STATEMENT_TIMEOUT_SECONDS)
+            killed += kill_connections(session, running + session.column(CLIENTS_IN_TRANSACTION))
         try:
             self._writers[0].query(f"RESET DATABASE {self.name}")
         except BorealisError as error:
-            if error.code != LOCK_WAIT_TIMEOUT:
+            if error.code not in (LOCK_WAIT_TIMEOUT, UNKNOWN_DATABASE, NOT_A_COPY):
                 raise
-            # A transaction that has only read a table blocks the reset of its definition.
-            killed += self._kill_transactions("TRUE")
-            self._writers[0].query(f"RESET DATABASE {self.name}")
+            if error.code == LOCK_WAIT_TIMEOUT:
+                killed += self._kill_clients_of_writers()
+            self._copy_template()
         self.prepare_reader()
         if killed:
-            message = f"Borealis closed {killed} connection(s) on which an earlier test had left a transaction open"
+            message = f"Borealis closed {killed} connection(s), because an earlier test left a transaction or lock open"
             warnings.warn(message, RuntimeWarning, stacklevel=1)
 
     def prepare_reader(self) -> None:
@@ -69,8 +83,7 @@ class WorkerDatabase:
             self._require_replica("a stale reader")
         if self._has_recovered and self._replicas:
             # Connections through the reader endpoint may now be on the writer, where no test could hold their reads.
-            clients = "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND db IS NOT NULL"
-            kill_connections(self._writers[0], self._writers[0].column(clients))
+            self._kill_clients_of_writers()
         self._has_recovered = False
         hold = f"SIMULATE STALE READS IN DATABASE {self.name} FOR INTERVAL 1 HOUR"
         for replica in self._replicas:
@@ -96,10 +109,12 @@ class WorkerDatabase:
         if not self._replicas:
             raise BorealisError(f"{purpose} needs a single-master cluster with at least two instances")
 
-    def _kill_transactions(self, condition: str) -> int:
-        query = f"SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE ({condition})"
-        query += " AND trx_mysql_thread_id <> CONNECTION_ID()"
-        return sum(kill_connections(writer, writer.column(query)) for writer in self._writers)
+    def _copy_template(self) -> None:
+        self._writers[0].query(f"DROP DATABASE IF EXISTS {self.name}")
+        self._writers[0].query(f"CREATE DATABASE {self.name} FROM TEMPLATE {TEMPLATE}")
+
+    def _kill_clients_of_writers(self) -> int:
+        return sum(kill_connections(writer, writer.column(CLIENTS)) for writer in self._writers)
 
     def _find_roles(self) -> None:
         """Waits until all instances answer and the endpoints lead to their roles. A fault may have restarted them."""
@@ -132,14 +147,26 @@ def is_writer(session: Session) -> bool:
     return session.column("SELECT @@innodb_read_only") == ["0"]
 
 
+def wait_until_gone(session: Session, query: str, connection_ids: list[str], seconds: float) -> list[str]:
+    """Returns the connections that the query has selected for the whole time."""
+    deadline = time.monotonic() + seconds
+    while connection_ids and time.monotonic() < deadline:
+        time.sleep(POLL_INTERVAL_SECONDS)
+        connection_ids = [found for found in session.column(query) if found in connection_ids]
+    return connection_ids
+
+
 def kill_connections(session: Session, connection_ids: list[str]) -> int:
+    """Returns the number of connections once they have closed."""
     for connection_id in connection_ids:
         try:
             session.query(f"KILL {connection_id}")
         except BorealisError as error:
             if error.code != UNKNOWN_THREAD:
                 raise
-    return len(connection_ids)
+    if left := wait_until_gone(session, CLIENTS, connection_ids, RECOVERY_TIMEOUT_SECONDS):
+        raise BorealisError(f"connection {left[0]} is still open {RECOVERY_TIMEOUT_SECONDS} s after KILL")
+    return len(set(connection_ids))
 
 
 class Borealis:

@@ -107,9 +107,18 @@ def django_db_setup(_borealis_database: WorkerDatabase, django_db_blocker: Djang
         connections.close_all()
         _borealis_database.reset()
 
+    # Rolled-back tests have advanced the counters, and may have committed through DDL. Django 5.2 made this a class method.
+    original = vars(TransactionTestCase)["_fixture_setup"]
+
+    def set_up(case: object) -> None:
+        _borealis_database.reset()
+        getattr(original, "__func__", original)(case)
+
     with django_db_blocker.unblock():
         point_connections(_borealis_database.endpoints.writer, _borealis_database.endpoints.reader)
     with pytest.MonkeyPatch.context() as patch:
+        is_class_method = isinstance(original, classmethod)
+        patch.setattr(TransactionTestCase, "_fixture_setup", classmethod(set_up) if is_class_method else set_up)
         patch.setattr(TransactionTestCase, "_fixture_teardown", reset)
         yield
     with django_db_blocker.unblock():

@@ -30,6 +30,7 @@ def dump_database(endpoint: Endpoint) -> list[str]:
 
 def load_database(endpoint: Endpoint, name: str, statements: list[str]) -> None:
     with closing(Session(endpoint, SETTINGS)) as session:
+        session.query(f"DROP DATABASE IF EXISTS {quote_name(name)}")
         session.query(f"CREATE DATABASE {quote_name(name)}")
         session.query(f"USE {quote_name(name)}")
         while statements:

@@ -72,15 +72,24 @@ def migrate(settings: Settings, migration: Migration | None, cluster: Cluster) -
             run_command(["sh", "-c", settings.setup], environment, cwd=str(settings.root))
         if migration:
             migration.run(writer)
-        if outside := global_objects(writer) - global_objects(cluster.endpoints.writer):
+        if outside := other_objects(writer) - other_objects(cluster.endpoints.writer):
             raise BorealisError(
                 f"the migrations created {', '.join(sorted(outside))}, but only the database {writer.database} is"
-                " kept. Declare other databases and accounts in the manifest of borealis_manifest."
+                " kept. Create everything else in the manifest of borealis_manifest."
             )
         return dump.dump_database(writer)
 
 
-def global_objects(endpoint: Endpoint) -> set[str]:
+def other_objects(endpoint: Endpoint) -> set[str]:
+    """Describes what a dump of the endpoint's database does not have."""
+    is_other = f"NOT IN ('{SETUP_DATABASE}', {dump.literal(endpoint.database)})"
+    queries = (
+        f"SELECT 'the database', schema_name FROM information_schema.schemata WHERE schema_name {is_other}",
+        f"SELECT 'the table', CONCAT(table_schema, '.', table_name) FROM information_schema.tables WHERE table_schema {is_other}",
+        "SELECT 'the account', user FROM mysql.user",
+        "SELECT 'a grant of', privilege_type, 'to', grantee FROM information_schema.user_privileges WHERE privilege_type <> 'USAGE'",
+        "SELECT 'a grant of', privilege_type, 'on', table_schema, 'to', grantee FROM information_schema.schema_privileges",
+        "SELECT 'a grant of', privilege_type, 'on', table_name, 'to', grantee FROM information_schema.table_privileges",
+    )
     with closing(Session(endpoint, dump.SETTINGS)) as session:
-        databases = {f"the database {name}" for name in session.column("SHOW DATABASES") if name != SETUP_DATABASE}
-        return databases | {f"the account {name}" for name in session.column("SELECT user FROM mysql.user")}
+        return {" ".join(row) for query in queries for row in session.query(query)}

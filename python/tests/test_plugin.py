@@ -87,26 +87,63 @@ def test_a_test_cannot_leave_faults_or_transactions_behind(pytester: pytest.Pyte
             borealis.lose_commit_reply()
             assert False, "its own failure"
 
+        def test_table_lock(borealis):
+            leaked.append(borealis.writer.connect(autocommit=True))
+            leaked[-1].query("CREATE TABLE t (id INT PRIMARY KEY)")
+            leaked[-1].query("LOCK TABLES t READ")
+
+        def test_snapshot_on_the_reader(borealis):
+            leaked.append(borealis.reader.connect())
+            leaked[-1].query("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+
+        def test_dropped_database(borealis):
+            with borealis.writer.connect() as connection:
+                connection.query("DROP DATABASE app")
+
         def test_next(borealis):
             with borealis.writer.connect(autocommit=True) as connection:
                 connection.query("CREATE TABLE t (id INT PRIMARY KEY)")
                 connection.query("INSERT INTO t VALUES (1)")
     """)
     result = run(pytester)
-    result.assert_outcomes(failed=2, passed=1, warnings=1)
-    result.stdout.fnmatch_lines(["This fault never fired*1213*", "*its own failure", "*left a transaction open"])
+    result.assert_outcomes(failed=2, passed=4, warnings=3)
+    result.stdout.fnmatch_lines(
+        ["This fault never fired*1213*", "*its own failure", "*left a transaction or lock open"]
+    )
+
+
+def test_a_write_that_has_timed_out_does_not_reach_the_next_test(pytester: pytest.Pytester) -> None:
+    pytester.makeini("[pytest]\nborealis_init = schema.sql")
+    pytester.makefile(
+        ".sql",
+        schema="CREATE TABLE jobs (id INT); CREATE FUNCTION f() RETURNS INT NO SQL RETURN 1; CREATE VIEW v AS SELECT app.f();",
+    )
+    pytester.makepyfile("""
+        import pymysql, pytest
+
+        @pytest.mark.parametrize("number", range(10))
+        def test_hang(borealis, number):
+            with borealis.writer.connect(autocommit=True, read_timeout=1) as connection:
+                assert connection.query("SELECT * FROM jobs, v") == 0
+                borealis.simulate("HANG BEFORE WRITE")
+                with pytest.raises(pymysql.OperationalError):
+                    connection.query("INSERT INTO jobs VALUES (1)")
+            with borealis.writer.connect() as connection:
+                assert connection.query("SELECT * FROM jobs") == 0
+    """)
+    run(pytester).assert_outcomes(passed=10)
 
 
 @pytest.mark.parametrize(
     ("setting", "message"),
     [
         ("borealis_setup = echo no such revision; exit 3", "no such revision"),
-        ("borealis_init = account.sql", "*the migrations created the account shop, but*"),
+        ("borealis_init = account.sql", "*the migrations created a grant of SELECT on app *, the account shop, but*"),
     ],
 )
 def test_a_failed_migration_is_reported_and_not_cached(pytester: pytest.Pytester, setting: str, message: str) -> None:
     pytester.makeini(f"[pytest]\nborealis_migration_files = account.sql\n{setting}")
-    pytester.makefile(".sql", account="CREATE USER shop;")
+    pytester.makefile(".sql", account="CREATE USER shop; GRANT SELECT ON app.* TO shop;")
     pytester.makepyfile(USES_DATABASE)
     result = run(pytester)
     result.assert_outcomes(errors=1)

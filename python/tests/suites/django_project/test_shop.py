@@ -23,7 +23,7 @@ class TestRollback(TestCase):  # type: ignore[misc]
 
 class TestCommit(TransactionTestCase):  # type: ignore[misc]
     def test_data_of_the_migration(self) -> None:
-        Product.objects.create(name="test")
+        assert Product.objects.create(name="test").id == 2
         assert names() == ["seed", "test"]
 
     test_again = test_data_of_the_migration
