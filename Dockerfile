@@ -8,8 +8,8 @@ ARG PROFILE=release
 # The number of Cargo's jobs. By default, as many as fit into the available memory.
 ARG JOBS
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --profile "$(echo "$PROFILE" | sed s/^debug$/dev/)" --locked -p packages --bins \
-        --jobs "${JOBS:-$(packages/build_jobs.sh)}" \
+    cargo build --profile "$(echo "$PROFILE" | sed s/^debug$/dev/)" --config .cargo/optimized.toml \
+        --locked -p packages --bins --jobs "${JOBS:-$(packages/build_jobs.sh)}" \
     && packages/files.sh /out "target/$PROFILE/borealis"
 
 # packages/archive.py also reads this stage, to build the image without Docker.

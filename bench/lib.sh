@@ -64,7 +64,7 @@ example() {
 # One build for all benchmarks: cargo builds dependencies again for every other choice of targets.
 build() {
   say "building"
-  local options=(--release)
+  local options=(--release --config .cargo/optimized.toml)
   [ "${PROFILE:-release}" = release ] || options=(-p workspace-features)
   cargo build -q "${options[@]}" -p node --bin borealis-node --example failover
 }
