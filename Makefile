@@ -24,7 +24,7 @@ PAGE ?=
 $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
 stage := .ci/stage.py
 # $(call build,DEFAULT_PROFILE) starts a Cargo command. With workspace-features, development builds share their dependencies.
-build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release,-p workspace-features)
+build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release --config .cargo/optimized.toml,-p workspace-features)
 # $(call prebuilt,DEFAULT_PROFILE,BINARY...) fails if PREBUILT=1 is set and one of the binaries is missing.
 prebuilt = $(if $(PREBUILT),$(foreach file,$(addprefix $(TARGET)/$(or $(PROFILE),$(1))/,$(2)),$(if $(wildcard $(file)),,\
   $(error PREBUILT=1 needs $(file), which does not exist. Put the binary there, or leave out PREBUILT=1 to build it))))
@@ -88,7 +88,7 @@ image: ## Build a container image without Docker into target/image.tar; PROFILE=
 	@packages/files.sh target/image $(TARGET)/$(or $(PROFILE),release)/borealis
 	@python3 packages/archive.py target/image target/image.tar $(or $(IMAGE),borealis:dev)
 
-packages: ## Build a .tar.gz, a .deb and their checksums into target/packages; PROFILE=debug builds faster
+packages: ## Build a .tar.gz, a .deb, a Python wheel and their checksums into target/packages; PROFILE=debug builds faster
 	$(call prebuilt,release,borealis-node borealis-operator)
 	@.ci/setup $(if $(PREBUILT),,build) strip:binutils python3:python3
 	$(if $(PREBUILT),,$(call build,release) -p node -p operator --bins)
@@ -221,7 +221,7 @@ suites: compat-check playground-suites ## Run the suites that CI runs in this gr
 
 # The part `testcontainers` runs Compose and the Testcontainers libraries.
 playground-suites: container_options := --no-libraries
-playground-suites: container-test aws-test console-test store-test pools-test checker docs-test charts-test
+playground-suites: container-test aws-test console-test store-test pools-test pytest-test checker docs-test charts-test
 
 suite-tools: workspace
 	@.ci/setup e2e
@@ -256,6 +256,14 @@ store-test: suite-tools ## Restore a cluster from an object store (SeaweedFS) af
 
 pools-test: suite-tools ## Test connection pools against a stale endpoint; POOLS="python go java" selects languages
 	@$(stage) $@ 900 e2e/pools/run.py $(or $(POOLS),python go)
+
+pytest-test: suite-tools ## Test the pytest plugin; ONLY=words selects tests
+	@$(stage) $@ 600 python/tests/run.sh $(if $(ONLY),-k '$(ONLY)')
+
+test-suites-test: suite-tools ## Run the examples for JUnit, Go and Vitest, and two real projects' suites with the pytest plugin; needs root
+	@.ci/setup lint go:golang javac:default-jdk mvn:maven
+	@$(stage) $@-examples 600 e2e/test_suites.sh
+	@$(stage) $@-projects 1200 bench/real-suites.sh --binary $(NODE) --servers borealis --rounds 1 --output -
 
 bugs-test: suite-tools ## Check that `playground test` finds the bugs of e2e/buggy; ONLY=names selects programs, FULL=1 runs all scenarios
 	@.ci/setup lint go:golang
@@ -358,6 +366,12 @@ bench-footprint: ## Measure the memory and disk space that an import of 1 GB nee
 
 bench-everyday: ## Compare schemas, migrations, imports and queries with MySQL 8.0, at two sizes
 	@bench/everyday.sh
+
+bench-database-reset: ## Compare the copy and the reset of a test database with PostgreSQL and MySQL 8.0; needs root
+	@bench/database-reset.sh
+
+bench-real-suites: ## Compare two real projects' test suites with MySQL 8.0 tuned for tests; needs root
+	@bench/real-suites.sh
 
 bench-tpcc: ## Compare TPC-C through three writers with Galera and MySQL
 	@bench/run.sh --tests tpcc --warehouses 2 --seconds 20 --rounds 1 --subjects multi,multi-locks,sync,mysql --output bench/tpcc.md

@@ -21,6 +21,9 @@ ROOT = Path(__file__).parent.parent
 KEPT = ROOT / "target/compat"
 # The release that is installed for each version of MySQL.
 MYSQL_RELEASES = {"8.0": "8.0.33", "8.4": "8.4.2"}
+# In addition to the options of `MySql`, which turn off the doublewrite buffer and the flush at commit.
+MYSQL_OPTIONS_FOR_TESTS = """--skip-log-bin --performance-schema=OFF --innodb-flush-method=nosync
+--innodb-file-per-table=OFF --innodb-stats-persistent=OFF""".split()
 
 
 # Borealis' administrator, and one of MySQL's by the same name: what both define belongs to the same.
