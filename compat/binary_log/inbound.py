@@ -84,6 +84,11 @@ SCRIPTS = {
         "SET sql_mode = ''",
         "ALTER TABLE t MODIFY f TINYINT NOT NULL, MODIFY g VARCHAR(3) NOT NULL",
     ],
+    "characters that both servers map alike": [
+        "CREATE TABLE t (a TEXT CHARSET sjis, b CHAR(4) CHARSET gbk, c CHAR(2) CHARSET latin1, d DOUBLE)",
+        "INSERT INTO t VALUES ('日本語です。', '简體', 'é€', 1.25)",
+        "ALTER TABLE t MODIFY a TEXT, MODIFY b CHAR(4), MODIFY c BINARY(2), MODIFY d DOUBLE(10,2)",
+    ],
     "numbering in a known order": [
         "CREATE TABLE heap (a INT, KEY (a))",
         *("INSERT INTO heap VALUES (3), (1)", "INSERT INTO heap VALUES (2)"),
@@ -172,11 +177,15 @@ SCRIPTS = {
 }
 INSERT = "INSERT INTO t (id, doc) VALUES (5, '{\"a\": 1}')"
 PARTITION = "ALTER TABLE t PARTITION BY KEY (id) PARTITIONS 2"
-DOUBLE = "ALTER TABLE t MODIFY body DOUBLE"
 
 
 def unlogged(*statements: str) -> list[str]:
     return ["SET sql_log_bin = 0", *statements, "SET sql_log_bin = 1"]
+
+
+def refused_conversion(old_type: str, value: str, new_type: str) -> tuple[list[str], list[str], int, int]:
+    setup = [f"ALTER TABLE t MODIFY body {old_type}", f"UPDATE t SET body = {value}"]
+    return setup, [*unlogged(*setup), f"ALTER TABLE t MODIFY body {new_type}"], 1235, 1
 
 
 # The replica's statements, the source's, the error, and the number of transactions to skip.
@@ -198,12 +207,10 @@ REFUSALS = {
         1235,
         1,
     ),
-    "a number that MySQL formats differently": (
-        [DOUBLE, "UPDATE t SET body = 1e-7 / 3"],
-        [*unlogged(DOUBLE, "UPDATE t SET body = 1e-7 / 3"), "ALTER TABLE t MODIFY body TEXT"],
-        1235,
-        1,
-    ),
+    "a number that MySQL formats differently": refused_conversion("DOUBLE", "1e-7 / 3", "TEXT"),
+    "a number that MySQL does not round": refused_conversion("DOUBLE", "1.004", "DOUBLE(10,2)"),
+    "padding that MySQL keeps": refused_conversion("CHAR(4) CHARSET latin1", "'a'", "BINARY(4)"),
+    "a character that MySQL maps differently": refused_conversion("TEXT CHARSET sjis", "_sjis x'8160'", "TEXT"),
     "numbering the rows of another engine": (
         ["ALTER TABLE t ENGINE = MyISAM", "INSERT INTO t (id) VALUES (9), (8)"],
         [

@@ -244,3 +244,14 @@ SET sql_generate_invisible_primary_key = ON
 CREATE TABLE heap (a INT)
 ALTER TABLE heap ADD b TEXT FIRST
 INSERT INTO heap VALUES ('b', 1)
+
+-- Conversions for which MySQL keeps the stored value or has another character
+CREATE TABLE padded (c CHAR(4)) CHARSET latin1
+INSERT INTO padded VALUES ('a')
+ALTER TABLE padded MODIFY c BINARY(4)
+CREATE TABLE rounded (d DOUBLE)
+INSERT INTO rounded VALUES (1.004)
+ALTER TABLE rounded MODIFY d DOUBLE(10,2)
+ALTER TABLE rounded MODIFY d DECIMAL(10,3)
+CREATE TABLE japanese (c VARCHAR(4)) CHARSET sjis
+INSERT INTO japanese VALUES (_sjis x'8160'); ALTER TABLE japanese CONVERT TO CHARACTER SET utf8mb4

@@ -1,6 +1,7 @@
 //! Table rebuilds. The rows are copied in batches to a new table id while the old table stays readable, and
 //! the copy then replaces it.
 
+mod charset_differences;
 mod mysql_equivalence;
 
 use std::sync::Arc;

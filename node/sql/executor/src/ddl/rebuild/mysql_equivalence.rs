@@ -7,6 +7,7 @@ use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::types::{ColumnType, Value};
 use node_tables::definition::{IndexDef, TableDef};
 
+use super::charset_differences::converts_as_in_mysql;
 use crate::binary_log::CopiedRows;
 
 /// Returns the indexes that InnoDB may cluster the table by. It takes the first in an order that depends on the
@@ -107,6 +108,7 @@ impl<'t> RebuildComparison<'t> {
         let (old, new) = ((&before.ty, old_value), (&column.ty, value));
         match (&before.ty, &column.ty) {
             _ if old == new => true,
+            _ if has_different_charset_mapping(old, new) => false,
             (ColumnType::VarChar { .. } | ColumnType::Text { .. }, ColumnType::VarChar { .. }) => {
                 // In strict mode, MySQL refuses to cut even trailing spaces.
                 old_value == value || !self.is_strict && old_value.text().starts_with(&*value.text())
@@ -160,12 +162,23 @@ fn has_mysql_implicit_default(ty: &ColumnType, has_warnings: bool) -> bool {
     }
 }
 
+/// Returns whether a string changes its character set, and MySQL maps one of its characters differently.
+fn has_different_charset_mapping(
+    (old, before): (&ColumnType, &Value),
+    (new, after): (&ColumnType, &Value),
+) -> bool {
+    let [from, to] = [old, new].map(|ty| ty.collation().map(|collation| collation.info().charset));
+    from.zip(to).is_some_and(|(from, to)| {
+        from != to && !(converts_as_in_mysql(from, &before.text()) && converts_as_in_mysql(to, &after.text()))
+    })
+}
+
 /// Returns whether MySQL converts a value that fits its new type in the same way.
 fn is_conversion_repeatable(
     (old, before): (&ColumnType, &Value),
     (new, after): (&ColumnType, &Value),
 ) -> bool {
-    use ColumnType::{Bit, Char, Decimal, Double, Enum, Float, Int, Set, VarChar, Year};
+    use ColumnType::{Binary, Bit, Char, Decimal, Double, Enum, Float, Int, Set, VarChar, Year};
     // MySQL has its own rules for a sign, a fraction or a short number that becomes a BIT or a YEAR.
     let whole_number = || {
         let text = before.text();
@@ -173,6 +186,11 @@ fn is_conversion_repeatable(
         digits.map_or(&*text, |(whole, _)| whole).parse::<u32>().ok()
     };
     match (old, new) {
+        // MySQL may change only the definition in these two cases. It then keeps the spaces, or the unrounded number.
+        (Char { length, collation }, Binary(bytes)) if length * collation.max_char_bytes() == *bytes => {
+            !matches!(after, Value::Bytes(padded) if padded.ends_with(&[0]))
+        }
+        (Float { .. }, Float { .. }) | (Double { .. }, Double { .. }) => before == after,
         (
             Int { .. } | Bit(_) | Year,
             Int { .. } | Decimal { .. } | Bit(_) | Year | Char { .. } | VarChar { .. },
