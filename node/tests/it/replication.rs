@@ -265,14 +265,32 @@ fn blocked_replica_shows_its_lag_and_what_it_waits_for() {
         assert_eq!(result(&mut admin, &waits(0.5)), "-1,1");
         assert!(status(&mut admin, "Seconds_Behind_Source").parse::<u64>().expect("a lag") >= 1);
         assert_ne!(status(&mut admin, "Exec_Source_Log_Pos"), end.to_string());
+        let worker = |columns| {
+            format!("SELECT {columns} FROM performance_schema.replication_applier_status_by_worker")
+        };
+        let applying = worker(
+            "applying_transaction, \
+             TIMESTAMPDIFF(SECOND, applying_transaction_original_commit_timestamp, NOW(6)) BETWEEN 1 AND 600",
+        );
+        assert_eq!(result(&mut admin, &applying), format!("{last},1"));
         run(&mut holder, "ROLLBACK");
         assert_eq!(result(&mut admin, &waits(30.0)), "0,0");
+        wait_for_status(&mut admin, "Seconds_Behind_Source", "0");
+        let applied = worker("applying_transaction, last_applied_transaction");
+        assert_eq!(result(&mut admin, &applied), format!(",{last}"));
     }
     let waits = "SELECT SOURCE_POS_WAIT('mysql-bin-changelog.2', 4, 0.1), SOURCE_POS_WAIT('mysql-bin-changelog.x', 4)";
     assert_eq!(result(&mut admin, waits), "-1,NULL");
     let states = "SELECT receiver.service_state, applier.service_state FROM performance_schema.replication_connection_status \
                   AS receiver, performance_schema.replication_applier_status_by_worker AS applier";
     assert_eq!(result(&mut admin, states), "ON,ON");
+    // The applier notices these commands only after a delay, and its old connection says nothing about the new source.
+    let mut wrong_login = login_of(&source);
+    wrong_login["password"] = json!("wrong");
+    let (file, end) = position(&mut writer);
+    follow(&mut admin, &wrong_login, &json!({ "coordinates": { "file": file, "position": end } }));
+    assert_eq!(result(&mut admin, states), "CONNECTING,ON");
+    assert_eq!(status(&mut admin, "Seconds_Behind_Source"), "NULL");
     run(&mut admin, "STOP REPLICA");
     assert_eq!(result(&mut admin, states), "OFF,OFF");
     assert_eq!(result(&mut admin, "SELECT MASTER_POS_WAIT('mysql-bin-changelog.000001', 4)"), "NULL");

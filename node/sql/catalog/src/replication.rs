@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use node_api::replication::{
     ApplierTask, LogCoordinates, ReplicationError, ReplicationState, ReplicationStatus, SourceConnection,
 };
-use node_binlog::GtidSet;
+use node_binlog::{Gtid, GtidSet};
 use node_binlog_store::Progress;
 use node_locks::Mutex;
 use node_sql_types::error::SqlResult;
@@ -64,9 +64,21 @@ pub struct ReceivedEvents {
     pub gtids: GtidSet,
 }
 
+/// A source transaction as `performance_schema` shows it. The times are microseconds since the epoch.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TransactionTimes {
+    pub gtid: Option<Gtid>,
+    pub original_commit: u64,
+    pub immediate_commit: u64,
+    pub start_apply: u64,
+    pub end_apply: u64,
+}
+
 /// The part of the status that is not stored.
 #[derive(Clone, Debug, Default)]
 pub struct ApplierActivity {
+    /// The [`SourceRecord::revision`] that the applier follows. It notices a command only after a delay.
+    pub source_revision: u64,
     pub is_connected: bool,
     /// Why the last connection has ended.
     pub error: Option<ReplicationError>,
@@ -77,6 +89,9 @@ pub struct ApplierActivity {
     pub lag: Option<(Duration, Instant)>,
     /// The latest change in the applier's open transaction.
     pub task: Option<Arc<ApplierTask>>,
+    /// The first transaction that the applier has started and not committed.
+    pub applying: Option<TransactionTimes>,
+    pub last_applied: Option<TransactionTimes>,
     /// The owner of the applier's metadata locks.
     pub lock_owner: u64,
 }
@@ -86,6 +101,7 @@ impl ApplierActivity {
     pub fn summary(&self, source: &SourceRecord, instance: &InstanceState) -> ReplicationStatus {
         let (state, error) = match (source.is_started(instance), self.is_connected) {
             (false, _) => (ReplicationState::Stopped, source.error.clone()),
+            (true, _) if self.source_revision != source.revision => (ReplicationState::Connecting, None),
             (true, false) => (ReplicationState::Connecting, self.error.clone()),
             (true, true) => (ReplicationState::Running, None),
         };
@@ -121,6 +137,8 @@ pub struct ReplicaState {
     pub received: ReceivedEvents,
     pub source_uuid: String,
     pub source_server_id: u64,
+    pub applying: Option<TransactionTimes>,
+    pub last_applied: Option<TransactionTimes>,
 }
 
 impl ReplicaState {
@@ -152,8 +170,18 @@ impl ReplicaState {
             }
             source_uuid = activity.source_uuid;
         }
-        let source_server_id = activity.source_server_id;
-        Ok(Some(Self { source, progress, status, received, source_uuid, source_server_id }))
+        let ApplierActivity { source_server_id, last_applied, .. } = activity;
+        let applying = activity.applying.filter(|_| status.state == ReplicationState::Running);
+        Ok(Some(Self {
+            source,
+            progress,
+            status,
+            received,
+            source_uuid,
+            source_server_id,
+            applying,
+            last_applied,
+        }))
     }
 
     /// Returns the last error of the applier or of the connection.

@@ -108,7 +108,8 @@ impl AgentLoop {
         let started = source.filter(|source| source.is_started(instance) && !is_decided);
         self.applier.take_if(|applier| Some(&applier.source) != started || applier.thread.is_finished());
         if let (None, Some(source)) = (&self.applier, started) {
-            *instance.applier.lock() = ApplierActivity::default();
+            *instance.applier.lock() =
+                ApplierActivity { source_revision: source.revision, ..ApplierActivity::default() };
             let mut session = ApplierSession::open(&self.sessions)?;
             let (interrupt, builder) =
                 (session.interrupt(), thread::Builder::new().stack_size(APPLIER_STACK_BYTES));
@@ -222,6 +223,7 @@ fn replicate_until_failure(session: &mut ApplierSession, unbatched: &mut usize) 
         session.kill().check()?;
         let (source_uuid, source_server_id) = (stream.uuid.clone(), stream.server_id);
         *instance.applier.lock() = ApplierActivity {
+            source_revision: source.revision,
             is_connected: true,
             source_uuid,
             source_server_id,

@@ -17,10 +17,12 @@ use node_binlog_store::{LogSettings, Progress, TransactionFingerprint, add_unlog
 use node_error_codes::{ER_SLAVE_INCIDENT, ER_SLAVE_RELAY_LOG_READ_FAILURE};
 use node_locks::memory_budget;
 use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::replication::TransactionTimes;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
 use node_tables::format_versions::SOURCE_IDENTITY;
 
+use super::deployment::now_ms;
 use super::insert_order::InsertOrder;
 use super::is_ignored_table;
 use super::source::{
@@ -54,6 +56,7 @@ struct SourceTransaction {
     identity: SourceIdentity,
     /// The connection is known only from the first statement.
     fingerprint: TransactionFingerprint,
+    times: TransactionTimes,
     has_begun: bool,
     skip_reason: Option<SkipReason>,
     /// The CREATE TABLE that precedes the rows, with its time and connection.
@@ -85,6 +88,8 @@ pub(super) struct Applier<'a> {
     /// The source's current file.
     file: String,
     transaction: Option<SourceTransaction>,
+    /// The last complete transaction in the open commit.
+    last_batched: Option<TransactionTimes>,
     tables: HashMap<u64, MappedTable>,
     insert_order: InsertOrder,
     batch_bytes: usize,
@@ -130,6 +135,7 @@ impl<'a> Applier<'a> {
             progress,
             is_progress_stored: true,
             transaction: None,
+            last_batched: None,
             tables: HashMap::new(),
             insert_order: InsertOrder::default(),
             batch_bytes: 0,
@@ -196,8 +202,16 @@ impl<'a> Applier<'a> {
         self.session.instance().applier.lock().lag = Some((lag, Instant::now()));
     }
 
-    fn publish_task(&self, task: Option<Arc<ApplierTask>>) {
-        self.session.instance().applier.lock().task = task;
+    fn publish_task(&self, task: Arc<ApplierTask>) {
+        self.session.instance().applier.lock().task = Some(task);
+    }
+
+    fn publish_commit(&mut self) {
+        let mut activity = self.session.instance().applier.lock();
+        (activity.task, activity.applying) = (None, self.transaction.as_ref().map(|it| it.times));
+        if let Some(times) = self.last_batched.take() {
+            activity.last_applied = Some(TransactionTimes { end_apply: now_ms() * 1000, ..times });
+        }
     }
 
     fn locate(&self, mut error: SqlError, end: u64) -> SqlError {
@@ -223,7 +237,7 @@ impl<'a> Applier<'a> {
             self.session.commit()?;
             self.progress.revision += 1;
         }
-        self.publish_task(None);
+        self.publish_commit();
         self.unbatched = self.unbatched.saturating_sub(self.batched);
         (self.is_progress_stored, self.batched, self.batch_bytes) = (true, 0, 0);
         Ok(())
@@ -325,8 +339,16 @@ impl<'a> Applier<'a> {
             0 => u64::from(event.header().timestamp()) * 1_000_000,
             micros => micros,
         };
+        let times = TransactionTimes {
+            gtid,
+            original_commit: start.original_commit_timestamp(),
+            immediate_commit: micros,
+            start_apply: now_ms() * 1000,
+            end_apply: 0,
+        };
         self.may_be_at_end = false;
         if self.batched == 0 {
+            self.session.instance().applier.lock().applying = Some(times);
             self.publish_lag(self.stream.age(micros));
         }
         self.keeps_identity = self.keeps_identity
@@ -340,6 +362,7 @@ impl<'a> Applier<'a> {
             // The progress has only the GTIDs of other servers.
             identity: SourceIdentity { gtid: gtid.filter(|(source, _)| *source != own.source), ..identity },
             fingerprint: TransactionFingerprint { micros, connection: 0, size: start.tx_length() },
+            times,
             skip_reason: if is_known {
                 Some(SkipReason::Known)
             } else {
@@ -401,6 +424,7 @@ impl<'a> Applier<'a> {
             LogCoordinates { file: self.file.clone(), position: end },
         );
         (self.transaction, self.is_progress_stored, self.may_be_at_end) = (None, false, true);
+        self.last_batched = Some(transaction.times);
         self.batched += 1;
         Ok(())
     }
@@ -459,7 +483,7 @@ impl<'a> Applier<'a> {
         self.commit()?;
         let (identity, micros) = self.current().map(|it| (it.identity, it.fingerprint.micros))?;
         self.publish_lag(self.stream.age(micros));
-        self.publish_task(Some(Arc::new(ApplierTask::Statement(first_words(text)))));
+        self.publish_task(Arc::new(ApplierTask::Statement(first_words(text))));
         let logging = match end {
             _ if !self.keeps_identity => SourceDdlLogging::AsOwn,
             None => SourceDdlLogging::WithRows,
@@ -493,7 +517,7 @@ impl<'a> Applier<'a> {
             if !self.is_progress_stored {
                 self.log_identity(&mut transaction)?;
             }
-            self.may_be_at_end = true;
+            (self.last_batched, self.may_be_at_end) = (Some(transaction.times), true);
         }
         self.commit()
     }
@@ -537,7 +561,7 @@ impl<'a> Applier<'a> {
         let mapped =
             self.tables.get(&rows.table_id()).ok_or_else(|| damaged_event("rows have no table map"))?;
         let Some(source) = &mapped.table else { return Ok(()) };
-        self.publish_task(Some(mapped.task.clone()));
+        self.publish_task(mapped.task.clone());
         let inserted_by = rows.columns_before_image().is_none().then_some(connection);
         let applied = self.session.apply_rows(source, rows, &mut self.insert_order, inserted_by);
         applied.map_err(|mut error| {

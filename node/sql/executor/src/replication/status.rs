@@ -3,7 +3,7 @@
 use node_api::replication::{ReplicationError, ReplicationState, SourceTls};
 use node_binlog::GtidSet;
 use node_sql_catalog::context::InstanceState;
-use node_sql_catalog::replication::ReplicaState;
+use node_sql_catalog::replication::{ReplicaState, TransactionTimes};
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::{ColumnType, Value};
@@ -86,6 +86,26 @@ pub(crate) fn status_row(columns: &str, replica: &ReplicaState, executed: &GtidS
     columns.split_whitespace().map(cell).collect()
 }
 
+/// Returns the value of a column that describes the transaction being applied or the last one, if it has one.
+fn transaction_cell(column: &str, replica: &ReplicaState) -> Option<Value> {
+    let (times, field) = match column.strip_prefix("APPLYING_TRANSACTION") {
+        Some(field) => (replica.applying, field),
+        None => (replica.last_applied, column.strip_prefix("LAST_APPLIED_TRANSACTION")?),
+    };
+    let name = |times: TransactionTimes| {
+        times.gtid.map_or_else(|| "ANONYMOUS".to_owned(), |(source, number)| format!("{source}:{number}"))
+    };
+    let micros = match field {
+        "" => return Some(times.map(name).unwrap_or_default().into()),
+        "_ORIGINAL_COMMIT_TIMESTAMP" => times?.original_commit,
+        "_IMMEDIATE_COMMIT_TIMESTAMP" => times?.immediate_commit,
+        "_START_APPLY_TIMESTAMP" => times?.start_apply,
+        "_END_APPLY_TIMESTAMP" => times?.end_apply,
+        _ => return None,
+    };
+    (micros != 0).then(|| DateTime::from_micros(micros as i64).format(6).into())
+}
+
 /// Returns the rows of `replication_connection_status` or of a `replication_applier_status` table. As with
 /// `SHOW REPLICA STATUS`, only the writer has one.
 pub(crate) fn performance_schema_rows(
@@ -107,12 +127,12 @@ pub(crate) fn performance_schema_rows(
         ("LAST_ERROR_NUMBER", _) => error_code(error),
         ("LAST_ERROR_MESSAGE", _) => error_text(error),
         ("LAST_ERROR_TIMESTAMP", Some(error)) => error_time(error).format(6).into(),
-        _ if column.nullable => Value::Null,
-        _ => match column.ty {
+        (name, _) => transaction_cell(name, &replica).unwrap_or_else(|| match column.ty {
+            _ if column.nullable => Value::Null,
             ColumnType::Int { .. } => Value::Int(0),
             ColumnType::Timestamp(_) => "0000-00-00 00:00:00.000000".into(),
             _ => "".into(),
-        },
+        }),
     });
     Ok(vec![cells.collect()])
 }
