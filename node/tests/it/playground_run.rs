@@ -135,7 +135,7 @@ fn program_starts_with_the_initial_data_on_the_writer_and_the_replica() {
         return;
     }
     let fixture = RunFixture::new(1);
-    fixture.write("more.sql", "INSERT INTO t VALUES (2)");
+    fixture.write("more.sql", "SELECT * FROM t WHERE FALSE; INSERT INTO t SELECT 2 WHERE FOUND_ROWS() = 0");
     let setup = r#"echo migrating; "$NODE" playground connect -- -e 'INSERT INTO t VALUES (3)'"#;
     let mut running = fixture.start(&["--init", "init.sql", "--init", "more.sql", "--setup", setup], "true");
     for (variable, is_replica) in [("DATABASE_READER_URL", 1), ("DATABASE_URL", 0)] {

@@ -430,9 +430,12 @@ impl ScriptRunner<'_> {
         self.update_journal(&format!("last_error = {}", quote_text(&error.to_string())))
     }
 
+    /// A plain UPDATE would change the script's `FOUND_ROWS()`.
     fn update_journal(&mut self, assignments: &str) -> Result<(), SqlError> {
         let name = quote_text(&self.script.name);
-        execute(&mut self.connection, &format!("UPDATE {JOURNAL} SET {assignments} WHERE name = {name}"))
+        let upsert =
+            format!("INSERT INTO {JOURNAL} (name) VALUES ({name}) ON DUPLICATE KEY UPDATE {assignments}");
+        execute(&mut self.connection, &upsert)
     }
 }
 
