@@ -107,8 +107,7 @@ def first_query(node: Path) -> float:
     return 1000 * (float(run(node, "playground", "run", "--", "sh", "-c", query).split()[-1]) - start)
 
 
-def measure(node: Path, mysql_login: Login, rounds: int) -> dict[tuple[str, str], list[float]]:
-    login = Login(int(os.environ["MYSQL_TCP_PORT"]), os.environ["MYSQL_USER"], os.environ["MYSQL_PWD"])
+def measure(node: Path, login: Login, mysql_login: Login, rounds: int) -> dict[tuple[str, str], list[float]]:
     admin, tables = Session(login), schema(is_postgres=False)
     admin.run(f"USE app; {tables}")
     with closing(Session(mysql_login)) as session:
@@ -167,11 +166,13 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, required=True)
     parser.add_argument("--machine", required=True)
     arguments = parser.parse_args()
-    home = mysql_home(KEPT)
+    # MySQL's own client would also use these variables.
+    _, port, user, password = (os.environ.pop(f"MYSQL_{name}") for name in ("HOST", "TCP_PORT", "USER", "PWD"))
+    login, home = Login(int(port), user, password), mysql_home(KEPT)
     with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
         mysql = MySql(home, Path(directory) / "mysql", MYSQL_OPTIONS_FOR_TESTS)
         try:
-            samples = measure(arguments.node, mysql.login, arguments.rounds)
+            samples = measure(arguments.node, login, mysql.login, arguments.rounds)
         finally:
             mysql.stop()
     arguments.report.write_text(report(samples, f"MySQL {mysql_version(home)}", arguments.rounds, arguments.machine))
