@@ -108,8 +108,8 @@ class Schedule:
             return self.commits_since_result(result) > self.definitions.overdue_commits
         return any(commit.files & part.files for commit in self.history[self.definitions.overdue_commits + 1 :])
 
-    def order_for_ci(self) -> list[Part]:
-        parts = [part for part in self.parts if self.expected_seconds(part) <= PART_SECONDS_MAX]
+    def order_for_ci(self, seconds_left: float) -> list[Part]:
+        parts = [part for part in self.parts if self.expected_seconds(part) <= min(PART_SECONDS_MAX, seconds_left)]
         oldest = sorted(parts, key=self.last_finished)
         failed = [part for part in oldest if self.has_failed(part)]
         # Without this step, a long part would never fit beside the parts that each submission makes due.
@@ -123,8 +123,8 @@ class Schedule:
         """Returns the parts that fit both the budget and the time left. The first one may exceed the budget."""
         budget = min(self.definitions.budget_seconds, seconds_left)
         selected: list[Part] = []
-        for part in self.order_for_ci():
-            if self.expected_seconds(part) <= (budget if selected else seconds_left):
+        for part in self.order_for_ci(seconds_left):
+            if not selected or self.expected_seconds(part) <= budget:
                 selected.append(part)
                 budget -= self.expected_seconds(part)
         return selected

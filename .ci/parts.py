@@ -135,8 +135,9 @@ def print_plan(schedule: Schedule, selected: list[Part]) -> None:
 
 
 def run_for_ci(schedule: Schedule, named: list[Part], deadline: float) -> int:
-    started, order = time.monotonic(), schedule.order_for_ci()
-    selected = named or schedule.select_for_ci(deadline - started - GRACE_SECONDS)
+    started = time.monotonic()
+    seconds_left = deadline - started - GRACE_SECONDS
+    order, selected = schedule.order_for_ci(seconds_left), named or schedule.select_for_ci(seconds_left)
     outcomes = {part: run_part(schedule, part, deadline) for part in selected}
     # If the selected parts were faster than expected, the next ones get the rest of the budget.
     budget_end = min(started + schedule.definitions.budget_seconds, deadline - GRACE_SECONDS)

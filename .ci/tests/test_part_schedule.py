@@ -95,6 +95,13 @@ class ScheduleTest(unittest.TestCase):
             project.commit("busy", "new")
         assert project.plan() == ["new"]
 
+    def test_overdue_part_that_does_not_fit_leaves_its_turn_to_the_next(self):
+        project = Project(longest=29, long=20, busy=10)
+        for _ in range(OVERDUE_COMMITS + 1):
+            project.run("busy")
+            project.commit("busy")
+        assert project.plan(minutes_left=25) == ["long"]
+
     def test_one_slow_pass_does_not_exclude_a_part(self):
         project = Project(slow=31)
         project.minutes["slow"] = 20
