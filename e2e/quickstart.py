@@ -153,7 +153,8 @@ def check_storage_recovery(shop: Client) -> str:
             threading.Thread(target=record_quorum_time, args=(watch, old_uids, quorum_times)).start()
             writer.start()
             require(lambda: len(writes) >= 10, "the load has started")
-            shop.kubectl("delete pod " + " ".join(f"shop-storage-{node}" for node in range(WRITE_QUORUM)))
+            # While it waits for several pods, kubectl can mistake a new one for the deleted one, and hang.
+            shop.kubectl("delete pod --wait=false " + " ".join(f"shop-storage-{node}" for node in range(WRITE_QUORUM)))
             require(lambda: bool(quorum_times), "a quorum of storage pods is ready")
             require(lambda: max(dict(writes).values())[0] > quorum_times[0], "writes resume")
         finally:
