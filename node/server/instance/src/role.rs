@@ -568,9 +568,14 @@ impl DatabaseSetup {
     fn is_finished(&self) -> bool {
         matches!(self, DatabaseSetup::Done | DatabaseSetup::Skipped)
     }
-    /// Waits for the running attempt to create or find the database, and updates the state. Never completes
-    /// if no attempt is running.
+    /// Waits for the running attempt to create or find the database, and updates the state. After a failed
+    /// attempt, it waits until the next one may begin. Otherwise it never completes.
     async fn wait_for_attempt(&mut self) {
+        if let DatabaseSetup::Needed { not_before, .. } = *self
+            && not_before > Instant::now()
+        {
+            return sleep_until(not_before.into()).await;
+        }
         let DatabaseSetup::Running { since, writing, task } = self else {
             return std::future::pending().await;
         };
