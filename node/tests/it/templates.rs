@@ -199,7 +199,7 @@ fn resets_beside_another_writer_leave_no_orphan_and_no_stale_counter() {
                 run_or_ignore(&mut client, "INSERT INTO orders (user, n) VALUES (50, 1)");
             }
         });
-        let found: mysql::Result<Vec<Option<i64>>> = (0..rounds(30, 1000))
+        let found: mysql::Result<Vec<Option<i64>>> = (0..rounds(200, 1000))
             .map(|_| {
                 run_or_ignore(&mut admin, "INSERT INTO users (id) VALUES (50)");
                 run_or_ignore(&mut admin, "RESET DATABASE work");

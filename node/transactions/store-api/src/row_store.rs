@@ -625,6 +625,8 @@ pub trait StoreTxn: Send {
     /// transaction on another instance, not yet visible here, has committed with a read check on the key. With a
     /// single writer, local locks are sufficient.
     ///
+    /// Write the key first. Until it is written, a dependent commit that becomes visible is ignored.
+    ///
     /// For the parent row of a foreign key, call this before searching for its children, and pass the range that
     /// will be searched. Without `children`, every large commit of another instance counts as dependent.
     fn seal(&mut self, _key: &Key, _children: Option<KeyRange>) -> Result<(), StoreError> {

@@ -271,8 +271,11 @@ impl DdlExecutor<'_> {
             return Ok(None);
         };
         check_not_changing(&table)?;
-        // Of this transaction and one that uses the table on another instance, only one can now commit.
-        txn.seal(&table_key(database, name), None)?;
+        if txn.has_other_writers() {
+            // Of this transaction and one that uses the table on another instance, only one can now commit.
+            write_table(txn, &table)?;
+            txn.seal(&table_key(database, name), None)?;
+        }
         let children = self.children_of_locked_table(&table)?;
         if let Some(child) = children.iter().find(|child| child.table.database != database) {
             let text = format!(
