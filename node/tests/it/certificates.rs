@@ -66,6 +66,7 @@ fn required_mtls_allows_write_forwarding_and_rejects_unknown_peers() {
     let mut writer = cluster.connect(&cluster.writer());
     run(&mut writer, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v LONGTEXT)");
     let mut replica = cluster.connect_with_long_timeout(&cluster.replica());
+    poll(DEFAULT_TIMEOUT, || replica.query_drop("TABLE t").ok()).expect("the replica has the table");
     run(&mut replica, "SET aurora_replica_read_consistency = 'SESSION'");
     for _ in 0..20 {
         run(&mut replica, "INSERT INTO t (v) VALUES ('passed on')");

@@ -17,6 +17,8 @@ fn replica_forwards_writes_when_enabled() {
         "CREATE PROCEDURE add_one (OUT n INT) BEGIN INSERT INTO t (v) VALUES ('p'); SELECT COUNT(*) INTO n FROM t; END",
     );
     let mut replica = cluster.connect_with_long_timeout(&cluster.replica());
+    poll(DEFAULT_TIMEOUT, || replica.query_drop("SHOW CREATE PROCEDURE add_one").ok())
+        .expect("the replica has the schema");
     assert_eq!(error_code(&replica.query_drop("INSERT INTO t (v) VALUES ('a')")), Some(1290));
 
     run(&mut replica, "SET aurora_replica_read_consistency = 'SESSION'");
