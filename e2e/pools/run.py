@@ -141,8 +141,7 @@ def judge(name: str, manner: str, pool: Pool, asked: float, moved: float) -> boo
 
 def observe(playground: Playground, programs: dict[tuple[str, str], list[str]]) -> bool:
     access = publish_endpoint(playground)
-    table = [str(TOOLS / "python/bin/python"), "-c", TABLE, *access]
-    subprocess.run(table, check=True)
+    playground.run("connect", stdin="CREATE TABLE orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, pool VARCHAR(20))")
     pools = {(name, manner): Pool([*program, *access, manner]) for (name, manner), program in programs.items()}
     try:
         until("every pool writes", lambda: all("ok" in pool.since(0) for pool in pools.values()))
@@ -161,14 +160,6 @@ def observe(playground: Playground, programs: dict[tuple[str, str], list[str]]) 
     # Each is told of, whatever became of the one before.
     verdicts = [judge(name, manner, pool, asked, moved) for (name, manner), pool in pools.items()]
     return all(verdicts)
-
-
-TABLE = """
-import sys, pymysql
-host, port, user, password, database = sys.argv[1:]
-link = pymysql.connect(host=host, port=int(port), user=user, password=password, database=database)
-link.cursor().execute("CREATE TABLE orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, pool VARCHAR(20))")
-"""
 
 
 def alone() -> list[str] | None:
