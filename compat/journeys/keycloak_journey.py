@@ -51,6 +51,7 @@ def setup() -> None:
 
 def serve() -> None:
     environment = {
+        "JAVA_OPTS_APPEND": "-XX:TieredStopAtLevel=1",  # The optimizing compiler only slows a short run.
         "KC_DB_URL_HOST": setting("MYSQL_HOST"),
         "KC_DB_URL_PORT": setting("MYSQL_TCP_PORT"),
         "KC_DB_URL_DATABASE": setting("MYSQL_DATABASE"),
