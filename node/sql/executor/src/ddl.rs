@@ -146,7 +146,9 @@ impl<'a> DdlExecutor<'a> {
                 self.copy_database(name, template, *if_not_exists)?;
                 return Ok(1);
             }
-            Ddl::ResetDatabase { name, template } => self.reset_database(name, template)?,
+            Ddl::ResetDatabase { name, template, is_explicit } => {
+                self.reset_database(name, template, *is_explicit)?
+            }
             Ddl::AlterDatabase { name, collation } => {
                 self.final_transaction(|executor, txn| {
                     let key = database_key(name);

@@ -25,7 +25,7 @@ fn commits(statement: &Statement) -> bool {
         | Statement::ChangeIndex(..)
         | Statement::CreateDatabase { .. }
         | Statement::CopyDatabase { .. }
-        | Statement::ResetDatabase(_)
+        | Statement::ResetDatabase { .. }
         | Statement::CreateRoutine { .. }
         | Statement::CreateTrigger { .. }
         | Statement::CreateView(_)

@@ -125,7 +125,9 @@ impl Binder<'_> {
             Ast::CopyDatabase { name, template, if_not_exists } => {
                 Statement::Ddl(self.bind_copy_database(name, &template, if_not_exists)?)
             }
-            Ast::ResetDatabase(name) => Statement::Ddl(self.bind_reset_database(name)?),
+            Ast::ResetDatabase { name, template } => {
+                Statement::Ddl(self.bind_reset_database(name, template)?)
+            }
             Ast::CreateTable(create) => Statement::Ddl(self.bind_create_table(*create)?),
             Ast::CreateTableLike { name, like, if_not_exists, temporary } => {
                 Statement::Ddl(self.bind_create_table_like(&name, &like, if_not_exists, temporary)?)

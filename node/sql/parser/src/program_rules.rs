@@ -160,7 +160,7 @@ fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Stat
         | Statement::AlterDatabase(..)
         | Statement::CreateDatabase { .. }
         | Statement::CopyDatabase { .. }
-        | Statement::ResetDatabase(_)
+        | Statement::ResetDatabase { .. }
         | Statement::CreateTable(_)
         | Statement::CreateTableLike { .. }
         | Statement::CreateView(_)

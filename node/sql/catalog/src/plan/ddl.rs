@@ -51,6 +51,8 @@ pub enum Ddl {
     ResetDatabase {
         name: String,
         template: Template,
+        /// Whether the statement names the template. The database then keeps its events and its own template.
+        is_explicit: bool,
     },
     AlterDatabase {
         name: String,

@@ -102,14 +102,23 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    pub(super) fn reset_database(&mut self, name: &str, template: &Template) -> SqlResult<()> {
+    pub(super) fn reset_database(
+        &mut self,
+        name: &str,
+        template: &Template,
+        is_explicit: bool,
+    ) -> SqlResult<()> {
         let versions = self.transaction(|executor, txn| {
             executor.check_templates_allowed(txn)?;
             let row = txn.get(&database_key(name), ReadMode::Update)?;
             let database = row.as_deref().map(decode::<DatabaseDef>).transpose()?;
             // The statement was authorized for this template.
-            let database = database.filter(|database| database.template.as_ref() == Some(&template.name));
-            executor.synchronize(txn, name, Some(&database.ok_or_else(SqlError::stale_definition)?), template)
+            let database = database.filter(|it| is_explicit || it.template.as_ref() == Some(&template.name));
+            let database = database.ok_or_else(SqlError::stale_definition)?;
+            if !is_explicit {
+                drop_events(txn, name)?;
+            }
+            executor.synchronize(txn, name, Some(&database), template)
         })?;
         self.known_copies.set(name, versions);
         Ok(())
@@ -140,14 +149,13 @@ impl DdlExecutor<'_> {
         let database = DatabaseDef {
             name: name.to_owned(),
             collation: source.database.collation,
-            template: Some(template.name.clone()),
+            template: current.map_or_else(|| Some(template.name.clone()), |it| it.template.clone()),
         };
         if current != Some(&database) {
             txn.put(database_key(name), encode_with_format(database.format_version(), 1, &database)?)?;
         }
         let routines = source.routines.iter().map(|routine| copier.routine(routine));
         replace_routines(txn, name, routines.collect::<SqlResult<_>>()?)?;
-        drop_events(txn, name)?;
 
         let mut equal = EqualVersions::clone(&self.known_copies.get(name));
         let locked = self.lock_changed_tables(txn, name, &source.tables, &equal)?;

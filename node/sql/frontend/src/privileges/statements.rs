@@ -85,7 +85,7 @@ impl Binder<'_> {
             Ast::CopyDatabase { name, .. } => {
                 principal()?.require_on_database(Privileges::CREATE.union(Privileges::INSERT), name)
             }
-            Ast::ResetDatabase(name) => {
+            Ast::ResetDatabase { name, .. } => {
                 let privileges = Privileges::DROP.union(Privileges::CREATE).union(Privileges::INSERT);
                 principal()?.require_on_database(privileges, name)
             }

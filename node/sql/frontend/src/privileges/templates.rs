@@ -20,23 +20,30 @@ impl Binder<'_> {
         if_not_exists: bool,
     ) -> SqlResult<Ddl> {
         check_database_name(&name)?;
-        if system_tables::databases()
-            .any(|system| [&*name, template].iter().any(|it| canonical_database(it) == system))
-        {
-            return Err(SqlError::unsupported("a system database as a template or its copy"));
-        }
         Ok(Ddl::CopyDatabase { template: self.authorize_template(template, &name)?, name, if_not_exists })
     }
 
-    pub(crate) fn bind_reset_database(&self, name: String) -> SqlResult<Ddl> {
-        let Some(template) = self.require_database(&name)?.template else {
+    pub(crate) fn bind_reset_database(&self, name: String, template: Option<String>) -> SqlResult<Ddl> {
+        let is_explicit = template.is_some();
+        let Some(template) = template.or(self.require_database(&name)?.template) else {
             let text = format!("Database '{name}' cannot be reset, because it was not created FROM TEMPLATE");
             return Err(SqlError::new(ER_UNKNOWN_ERROR, text));
         };
-        Ok(Ddl::ResetDatabase { template: self.authorize_template(&template, &name)?, name })
+        if template == name {
+            return Err(SqlError::new(
+                ER_UNKNOWN_ERROR,
+                format!("Database '{name}' cannot be its own template"),
+            ));
+        }
+        Ok(Ddl::ResetDatabase { template: self.authorize_template(&template, &name)?, name, is_explicit })
     }
 
     fn authorize_template(&self, name: &str, copy: &str) -> SqlResult<Template> {
+        if system_tables::databases()
+            .any(|system| [name, copy].iter().any(|it| canonical_database(it) == system))
+        {
+            return Err(SqlError::unsupported("a system database as a template or its copy"));
+        }
         let principal = self.current_principal()?;
         principal.require_on_database(Privileges::SELECT, name)?;
         self.require_database(name)?;

@@ -304,7 +304,10 @@ pub enum Statement {
         template: String,
         if_not_exists: bool,
     },
-    ResetDatabase(String),
+    ResetDatabase {
+        name: String,
+        template: Option<String>,
+    },
     CreateTable(Box<CreateTable>),
     CreateTableLike {
         name: QualifiedName,

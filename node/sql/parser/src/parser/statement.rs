@@ -91,7 +91,9 @@ impl Parser<'_> {
             }
             "RESET" if self.is_any_keyword_at(1, &["DATABASE", "SCHEMA"]) => {
                 self.skip_token().skip_token();
-                self.parse_folded_identifier().map(Statement::ResetDatabase)
+                let name = self.parse_folded_identifier()?;
+                let template = self.parse_if_keyword("FROM TEMPLATE", Self::parse_folded_identifier)?;
+                Ok(Statement::ResetDatabase { name, template })
             }
             "SIGNAL" | "RESIGNAL" => Ok(Command::Program(Arc::new(self.parse_standalone_signal()?)).into()),
             _ => self.parse_command(&word),

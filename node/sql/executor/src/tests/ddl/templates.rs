@@ -35,6 +35,24 @@ fn a_reset_restores_rows_and_counters_and_follows_the_template() {
 }
 
 #[test]
+fn a_reset_that_names_its_template_returns_any_database_to_any_copy() {
+    let server = TestServer::new();
+    let mut client = copy_of(&server, SHOP);
+    client.run("USE test; CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM b");
+    client.run("DELETE FROM a WHERE id = 1; CREATE DATABASE later FROM TEMPLATE test; DELETE FROM a");
+    for (template, rows) in [("work", "1 2"), ("later", "2"), ("work", "1 2"), ("work", "1 2")] {
+        client.run(&format!("RESET DATABASE test FROM TEMPLATE {template}"));
+        assert_eq!(client.rows("TABLE b"), rows);
+    }
+    assert_eq!(client.rows("SELECT event_schema FROM information_schema.events"), "test");
+    for (rest, code) in
+        [("", 1105), ("FROM TEMPLATE test", 1105), ("FROM TEMPLATE mysql", 1235), ("FROM TEMPLATE no", 1049)]
+    {
+        assert_eq!(client.error(&format!("RESET DATABASE test {rest}")).0, code, "{rest}");
+    }
+}
+
+#[test]
 fn the_reads_of_a_reset_do_not_depend_on_the_unchanged_tables() {
     let reads = |tables: usize| {
         let server = TestServer::new();
