@@ -368,6 +368,11 @@ impl MysqlServer {
     /// reads them, and returns an error if one is missing.
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         self.adopt_volume_settings(create)?;
+        if self.backend.instance.host.multi_master()
+            && let Err(error) = self.renew_forwarding_endpoint()
+        {
+            tracing::warn!(%error, "the test command cannot move transactions to this writer");
+        }
         // A prepared XA transaction can block this, and only a client can end it.
         let configure_log = || BinaryLogAgent::configure(&self.backend.sessions, Arc::default());
         if let Err(error) = self.settings.with_stored_settings(configure_log) {
@@ -382,6 +387,9 @@ impl MysqlServer {
     }
     /// Publishes the address and secret with which replicas forward writes to this instance.
     pub(crate) fn publish_forwarding_address(&self) -> SqlResult<()> {
+        self.backend.sessions.publish_forwarding_address(&self.renew_forwarding_endpoint()?)
+    }
+    fn renew_forwarding_endpoint(&self) -> SqlResult<WriteForwardingEndpoint> {
         let mut address = self.server.local_addr();
         if address.ip().is_unspecified() {
             let unknown = || SqlError::new(ER_UNKNOWN_ERROR, "cannot determine this instance's IP address");
@@ -389,8 +397,8 @@ impl MysqlServer {
         }
         let endpoint =
             WriteForwardingEndpoint::new(address.to_string(), self.backend.instance.host.writer_term())?;
-        *self.backend.forwarding_secret.lock() = Some(endpoint.secret.clone());
-        self.backend.sessions.publish_forwarding_address(&endpoint)
+        *self.backend.instance.forwarding_endpoint.lock() = Some(endpoint.clone());
+        Ok(endpoint)
     }
     pub(crate) fn conflicts(&self, after: u64) -> Vec<ConflictDescription> {
         let conflicts = self.backend.sessions.conflicts(after);

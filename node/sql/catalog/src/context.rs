@@ -156,6 +156,8 @@ pub struct InstanceState {
     pub coordination: Arc<CoordinationState>,
     pub row_counts: RowCountCache,
     pub statistics: StatisticsCache,
+    /// Where this instance accepts forwarded writes. Other instances learn it only once it is published.
+    pub forwarding_endpoint: Mutex<Option<WriteForwardingEndpoint>>,
     /// Replica sessions that forward writes to this instance, by local connection ID.
     pub forwarded_sessions: Mutex<HashMap<u64, ForwardedSession>>,
     /// The connections that have seen a deployment in `mysql.rds_topology`. Some may have ended.
@@ -193,6 +195,7 @@ impl InstanceState {
             faults: InstanceFaults::default(),
             row_counts: RowCountCache::default(),
             statistics: StatisticsCache::default(),
+            forwarding_endpoint: Mutex::default(),
             forwarded_sessions: Mutex::default(),
             deployment_monitors: Mutex::default(),
             active_xids: Mutex::default(),

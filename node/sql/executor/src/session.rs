@@ -504,6 +504,7 @@ impl Session {
             limit: variables.transaction_limit(),
             connection: session.connection_id,
             deadlock_log: Some(self.context.instance.deadlock_log.clone()),
+            access_log: self.faults.access_log.clone(),
         }
     }
 

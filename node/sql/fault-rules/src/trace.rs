@@ -1,5 +1,6 @@
 //! The messages between a test of an application and the instances that it traces
-//! (`docs/rfcs/0027-application-tests.md`). They travel as JSON in `ALTER SYSTEM TRACE`, and contain no row values.
+//! (`docs/rfcs/0027-application-tests.md`). They travel as JSON in `ALTER SYSTEM TRACE`, and contain no row values
+//! other than the keys of [`Access`].
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The parameter with which a cluster opts in.
 pub const OPT_IN_PARAMETER: &str = "borealis_application_tests";
 /// An instance refuses a test that has another version of these messages.
-pub const TRACE_VERSION: u32 = 1;
+pub const TRACE_VERSION: u32 = 2;
 /// A trace ends this long after its last request.
 pub const TRACE_LEASE: Duration = Duration::from_secs(10);
 
@@ -37,6 +38,8 @@ pub enum TraceRequest {
         sequence: u64,
         action: ResumeAction,
     },
+    /// Makes this writer of a multi-master cluster the target of [`TraceSettings::forwarding`].
+    AcceptForwarding,
     Stop,
 }
 
@@ -53,6 +56,10 @@ pub struct TraceSettings {
     pub is_down: bool,
     /// The first table that generates an ID skips this many, the second twice as many, and so on.
     pub skipped_ids: u64,
+    /// Whether each statement is followed by [`TraceEvent::Accessed`].
+    pub records_accesses: bool,
+    /// If set, new transactions run on the writer that has last accepted forwarding. Each such time has a new number.
+    pub forwarding: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -88,6 +95,26 @@ impl Verb {
     }
 }
 
+/// The keys of a table's rows and index entries that a statement has read or written.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Access {
+    pub table: TableName,
+    pub is_write: bool,
+    /// Each range's start and exclusive end in hexadecimal, which keeps the order of the keys.
+    pub ranges: Vec<(String, Option<String>)>,
+}
+
+impl Access {
+    /// Returns whether the order of two accesses can matter.
+    pub fn conflicts_with(&self, other: &Self) -> bool {
+        let is_before = |start: &String, end: &Option<String>| end.as_ref().is_none_or(|end| start < end);
+        let overlaps = |(start, end): &(String, Option<String>)| {
+            other.ranges.iter().any(|other| is_before(start, &other.1) && is_before(&other.0, end))
+        };
+        (self.is_write || other.is_write) && self.table == other.table && self.ranges.iter().any(overlaps)
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TraceEvent {
     /// A statement that uses a table is about to start.
@@ -99,6 +126,8 @@ pub enum TraceEvent {
         /// The comment in which a framework names the statement's source.
         comment: Option<String>,
     },
+    /// The session's statement has ended, with or without an error.
+    Accessed(Vec<Access>),
     /// A transaction with changes is about to commit.
     Commit,
     /// Lists the tables that the transaction's statements have changed.
@@ -126,12 +155,14 @@ pub struct TraceRecord {
     pub is_held: bool,
 }
 
-/// Returns the comment at the start or the end of a statement. One in the middle could be part of a string value.
+/// Returns the comment at the start of a statement, after its first word, or at its end. Any other one could be part
+/// of a string value.
 pub fn source_comment(sql: &str) -> Option<String> {
     const CHARACTERS_MAX: usize = 500;
     let sql = sql.trim().trim_end_matches(';').trim_end();
     let trailing = || Some(sql.strip_suffix("*/")?.rsplit_once("/*")?.1);
-    let leading = || Some(sql.strip_prefix("/*")?.split_once("*/")?.0);
+    let rest = sql.trim_start_matches(|letter: char| letter.is_ascii_alphabetic()).trim_start();
+    let leading = || Some(rest.strip_prefix("/*")?.split_once("*/")?.0);
     let comment = trailing().or_else(leading).filter(|comment| !comment.starts_with(['!', '+']))?;
     Some(comment.trim().chars().take(CHARACTERS_MAX).collect())
 }
@@ -145,6 +176,8 @@ mod tests {
         for (sql, expected) in [
             ("SELECT 1 /*file='a.py%3A3'*/;", Some("file='a.py%3A3'")),
             ("/* a.rb:3 */ SELECT '/* private */'", Some("a.rb:3")),
+            ("UPDATE /* Queue::claim */ jobs SET a = 1", Some("Queue::claim")),
+            ("SELECT /*+ NO_ICP(t) */ 1", None),
             ("SELECT '/* private */'", None),
             ("/*!80000 SELECT 'private' */", None),
         ] {

@@ -117,6 +117,7 @@ impl Tracer {
             TraceRequest::Resume { sequence, action } => {
                 trace.held.entry(sequence).and_modify(|decision| *decision = Some(action));
             }
+            TraceRequest::AcceptForwarding => {}
             TraceRequest::Stop => state.trace = None,
             TraceRequest::Poll { acknowledged, wait } => {
                 trace.records.retain(|record| record.sequence > acknowledged);
@@ -179,6 +180,14 @@ impl Tracer {
 
     pub fn is_down_for(&self, user: &str) -> bool {
         self.with_trace(|trace| trace.settings.is_down && trace.traces(user))
+    }
+
+    pub fn forwarding_for(&self, user: &str) -> Option<u64> {
+        self.with_trace(|trace| trace.settings.forwarding.filter(|_| trace.traces(user)))
+    }
+
+    pub fn records_accesses(&self) -> bool {
+        self.with_trace(|trace| trace.settings.records_accesses)
     }
 
     pub fn replica_lag(&self) -> Duration {

@@ -15,6 +15,7 @@ use node_core::locked_keys::LockedKey;
 use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
 use node_core::wire::RowVersion;
+use node_store_api::accesses::AccessKind;
 use node_store_api::row_store::{KeyRange, ReadFreshness, ReadMode, StoreError, TxnOptions};
 
 use super::Volume;
@@ -420,8 +421,15 @@ impl EngineTxn {
     }
 
     fn put_or_delete(&mut self, key: Key, value: Option<Bytes>) -> Result<(), StoreError> {
+        self.record_access(AccessKind::Write, &key);
         let mode = if value.is_some() { LockMode::Insert } else { LockMode::Exclusive };
         self.write(key, value, mode)
+    }
+
+    fn record_access(&self, kind: AccessKind, key: &Key) {
+        if let Some(log) = &self.options.access_log {
+            log.record_key(kind, key);
+        }
     }
 
     pub(super) fn write(&mut self, key: Key, value: Option<Bytes>, mode: LockMode) -> Result<(), StoreError> {

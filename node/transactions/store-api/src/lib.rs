@@ -5,6 +5,7 @@
 //! [`keys`], adds an [`outbox`] entry to each logged commit, and reports changes of [`lock_rows`] to the [`lock_watch`].
 #![allow(missing_docs, reason = "items are documented where their names are not enough")]
 
+pub mod accesses;
 pub mod changes;
 pub mod keys;
 pub mod lock_rows;

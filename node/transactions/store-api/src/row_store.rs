@@ -287,6 +287,8 @@ pub struct TxnOptions {
     pub connection: u64,
     /// Receives a report if the transaction becomes a deadlock victim.
     pub deadlock_log: Option<Arc<dyn DeadlockRecorder>>,
+    /// Receives the keys that the transaction reads and writes, while a test asks for them.
+    pub access_log: Option<Arc<crate::accesses::AccessLog>>,
 }
 
 /// Receives the deadlocks that the row store has resolved.

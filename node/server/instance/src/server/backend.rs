@@ -9,7 +9,6 @@ use node_error_codes::{
     ER_ACCOUNT_HAS_BEEN_LOCKED, ER_MUST_CHANGE_PASSWORD_LOGIN,
     ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK,
 };
-use node_locks::Mutex;
 use node_mysql::{Account, Backend, ConnectionInfo, Handler, MysqlError};
 use node_sql::session::{ResultSink, SessionManager, StatementCompletion};
 use node_sql_catalog::context::InstanceState;
@@ -30,8 +29,6 @@ use crate::stats::StatementStats;
 pub(super) struct SqlBackend {
     pub(super) instance: Arc<InstanceState>,
     pub(super) sessions: Arc<SessionManager>,
-    /// The password that replicas use to forward writes to this instance.
-    pub(super) forwarding_secret: Mutex<Option<String>>,
     pub(super) statement_stats: Arc<StatementStats>,
     pub(super) activity: Arc<ClientActivity>,
     token_keys: IamAccessKeys,
@@ -50,7 +47,6 @@ impl SqlBackend {
         Self {
             sessions: Arc::new(SessionManager::new(store, Arc::clone(&instance))),
             instance,
-            forwarding_secret: Mutex::default(),
             statement_stats: Arc::default(),
             activity: Arc::default(),
             token_keys,
@@ -102,9 +98,10 @@ pub(super) fn to_mysql_error(error: SqlError) -> MysqlError {
 impl Backend for SqlBackend {
     fn account(&self, user: &str, host: &str) -> Option<Account> {
         if user == FORWARDING_USER {
-            let (secret, requires_tls) = (self.forwarding_secret.lock(), self.certificates_required);
+            let (endpoint, requires_tls) =
+                (self.instance.forwarding_endpoint.lock(), self.certificates_required);
             let account = |secret| Account { is_cluster_peer: true, requires_tls, ..Account::new(secret) };
-            return secret.as_deref().map(account);
+            return endpoint.as_ref().map(|endpoint| account(&endpoint.secret));
         }
         let account = self.sessions.account(user, host)?;
         let blocked = self.instance.usage.login_lockout_message(&account.name, &account.policy);

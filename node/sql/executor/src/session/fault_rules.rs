@@ -1,5 +1,6 @@
 //! Matches a session's statements and commits against the fault rules (`docs/rfcs/0023-fault-rules.md`).
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use node_fault_rules::rules::{StoredRule, normalized_statement};
@@ -12,6 +13,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::{FaultAction, FaultEvent, FaultTiming};
 use node_sql_types::like::like_matches;
 use node_sql_types::schema::TableName;
+use node_store_api::accesses::AccessLog;
 
 use super::Session;
 use super::plan_cache::CachedPlan;
@@ -33,6 +35,10 @@ pub(super) struct SessionFaults {
     comment: Option<String>,
     /// Whether a trace has seen a statement of the open transaction.
     pub(super) has_traced_transaction: bool,
+    /// Set while a trace records the keys that statements access.
+    pub(super) access_log: Option<Arc<AccessLog>>,
+    /// The [`node_fault_rules::trace::TraceSettings::forwarding`] for which the session has connected to a writer.
+    pub(super) forwarding: Option<u64>,
     /// The open transaction's distinct writes.
     pub(super) writes: Vec<TracedStatement>,
     /// Whether the open transaction had changes before the session was observed.
@@ -119,6 +125,9 @@ impl Session {
         if self.faults.is_observed || self.is_traced() {
             self.faults.rules.retain(StoredRule::is_active);
             self.faults.is_observed = !self.faults.rules.is_empty() || self.is_traced();
+            let records_accesses = self.is_traced() && self.tracer().records_accesses();
+            self.faults.access_log =
+                records_accesses.then(|| self.faults.access_log.take().unwrap_or_default());
         }
         if self.faults.is_observed {
             self.faults.statement = normalized_statement(&self.statement_digest(sql).text);
@@ -141,12 +150,12 @@ impl Session {
     /// Runs a statement between the rules that precede and follow it.
     pub(super) fn with_statement_faults<T>(
         &mut self,
-        statement: &Statement,
+        plan: &Statement,
         run: impl FnOnce(&mut Self) -> SqlResult<T>,
     ) -> SqlResult<T> {
         // A write that a replica refuses is not a match.
         let classified =
-            classify(statement).filter(|(event, ..)| *event == FaultEvent::Read || self.store.is_writable());
+            classify(plan).filter(|(event, ..)| *event == FaultEvent::Read || self.store.is_writable());
         let Some((event, verb, tables)) = classified else { return run(self) };
         let matching = self.matching_rules(event, &tables, &[&self.faults.statement]);
         let is_retry = std::mem::take(&mut self.faults.is_statement_retry);
@@ -163,8 +172,10 @@ impl Session {
             self.trace_breakpoint(event, FaultTiming::Before, &[&text])?;
             self.fire(&matching, FaultTiming::Before)?;
         }
+        let result = run(self);
+        self.trace_accesses(plan);
         let result =
-            run(self).inspect_err(|error| self.faults.is_statement_retry = error.retry_reason().is_some())?;
+            result.inspect_err(|error| self.faults.is_statement_retry = error.retry_reason().is_some())?;
         self.fire(&matching, FaultTiming::After).map(|()| result)
     }
 

@@ -43,6 +43,9 @@ impl Session {
     /// Returns whether the statement must be forwarded to the writer. Statements that Aurora does not forward
     /// are refused.
     pub(super) fn should_forward(&mut self, statement: &Statement) -> SqlResult<bool> {
+        if (self.transaction.is_forwarded || self.is_traced()) && self.context.instance.host.multi_master() {
+            return Ok(self.should_forward_for_test(statement));
+        }
         if self.transaction.is_forwarded
             && self.store.is_writable()
             && !matches!(statement, Statement::Transaction(_))
@@ -104,6 +107,31 @@ impl Session {
             }
             _ => false,
         })
+    }
+
+    /// In multi-master mode, a test can move whole transactions to another writer (`docs/rfcs/0031-server-tests.md`).
+    fn should_forward_for_test(&mut self, statement: &Statement) -> bool {
+        if !self.transaction.is_forwarded {
+            let forwarding = self.tracer().forwarding_for(&self.context.session.lock().user);
+            let has_local_state = self.slot.lock().txn.is_some()
+                || !self.transaction.savepoints.is_empty()
+                || self.transaction.branch.is_some()
+                || self.explicit_locks.has_table_locks()
+                || !self.context.session.lock().temporary_tables.is_empty();
+            if forwarding.is_none() || has_local_state {
+                return false;
+            }
+            if std::mem::replace(&mut self.faults.forwarding, forwarding) != forwarding {
+                self.forwarder = None;
+            }
+        }
+        matches!(
+            statement,
+            Statement::CallProcedure(_)
+                | Statement::Transaction(
+                    Transaction::Savepoint(_) | Transaction::RollbackTo(_) | Transaction::Release(_)
+                )
+        ) || !statement.reads_file() && statement.used_tables().iter().any(|(table, _)| table.id != 0)
     }
 
     /// Returns whether the statement uses, or through a stored routine may use, a temporary table of this replica.

@@ -3,11 +3,20 @@
 use std::time::Duration;
 
 use node_error_codes::ER_UNKNOWN_ERROR;
-use node_fault_rules::trace::{OPT_IN_PARAMETER, ResumeAction, TraceEvent, TraceRequest, TraceSettings};
+use node_fault_rules::trace::{
+    Access, OPT_IN_PARAMETER, ResumeAction, TraceEvent, TraceRequest, TraceSettings,
+};
 use node_fault_rules::tracer::{Tracer, parse_command};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::Statement;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::FaultTiming;
+use node_sql_types::literals::lower_hex;
+use node_sql_types::schema::TableName;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_store_api::accesses::AccessKind;
+use node_store_api::row_store::Key;
+use node_tables::definition::TableDef;
 
 use super::{ResultSink, Session};
 
@@ -28,8 +37,8 @@ impl Session {
     }
 
     /// Executes `ALTER SYSTEM TRACE`.
-    pub(super) fn execute_trace_command(&self, text: &str, sink: &mut dyn ResultSink) -> SqlResult<()> {
-        let (command, instance) = (parse_command(text)?, &self.context.instance);
+    pub(super) fn execute_trace_command(&mut self, text: &str, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        let (command, instance) = (parse_command(text)?, self.context.instance.clone());
         let is_allowed = self.context.session.lock().variables.is_enabled(OPT_IN_PARAMETER);
         if !is_allowed && !matches!(command.request, TraceRequest::Stop) {
             return Err(SqlError::new(
@@ -38,7 +47,18 @@ impl Session {
             ));
         }
         let lag = self.tracer().replica_lag();
+        let accepts_forwarding = matches!(command.request, TraceRequest::AcceptForwarding);
+        // A test may just have reset the data on another writer.
+        if instance.host.multi_master() && matches!(command.request, TraceRequest::Attach(_)) {
+            self.store.wait_for_acknowledged_commits(&self.interrupt.kill.flag())?;
+        }
         let records = self.tracer().execute(command, self.cluster_wide_id().1)?;
+        if accepts_forwarding {
+            let endpoint =
+                instance.forwarding_endpoint.lock().clone().filter(|_| instance.host.multi_master());
+            let endpoint = endpoint.ok_or_else(|| SqlError::unsupported("forwarding to this instance"))?;
+            self.with_ddl_executor(|executor| executor.publish_forwarding_address(&endpoint))?;
+        }
         if self.tracer().replica_lag() != lag {
             instance.host.set_test_replica_lag(&instance.variables, self.tracer().replica_lag());
         }
@@ -58,6 +78,35 @@ impl Session {
         if self.is_traced() {
             self.record_event(event, |_| false);
         }
+    }
+
+    /// Reports the keys that a statement has accessed, if the test asks for them.
+    pub(super) fn trace_accesses(&self, statement: &Statement) {
+        let Some(log) = &self.faults.access_log else { return };
+        let to_text = |(start, end): (Key, Option<Key>)| (lower_hex(&start), end.map(|end| lower_hex(&end)));
+        let accesses = log.take().into_iter().filter_map(|((table, kind), ranges)| {
+            Some(Access {
+                table: self.name_of_table(statement, table)?,
+                is_write: kind == AccessKind::Write,
+                ranges: ranges.into_iter().map(to_text).collect(),
+            })
+        });
+        self.trace(TraceEvent::Accessed(accesses.collect()));
+    }
+
+    /// Triggers and foreign keys reach tables that the statement does not name.
+    fn name_of_table(&self, statement: &Statement, id: u32) -> Option<TableName> {
+        let name = |table: &TableDef| {
+            (table.id == id && table.temporary.is_none())
+                .then(|| TableName { database: table.database.clone(), table: table.name.clone() })
+        };
+        let (used, view) = (statement.used_tables(), self.schema_view());
+        let in_database =
+            |database: &str| view.all_tables(database).ok()?.iter().find_map(|table| name(table));
+        used.iter()
+            .find_map(|(table, _)| name(table))
+            .or_else(|| used.iter().find_map(|(table, _)| in_database(&table.database)))
+            .or_else(|| view.databases().ok()?.iter().find_map(|database| in_database(&database.name)))
     }
 
     /// Reports that the open transaction is being rolled back, if the test has seen one of its writes.

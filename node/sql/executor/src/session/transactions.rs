@@ -24,7 +24,7 @@ pub(super) struct TransactionState {
     pub(super) is_explicit: bool,
     /// Autocommit is off, and the transaction is open even if the row store has none.
     pub(super) is_implicit: bool,
-    savepoints: Vec<NamedSavepoint>,
+    pub(super) savepoints: Vec<NamedSavepoint>,
     pub(super) overrides: Characteristics,
     /// The XA transaction branch, after XA START.
     pub(super) branch: Option<XaBranch>,
@@ -42,7 +42,7 @@ impl TransactionState {
     }
 }
 
-struct NamedSavepoint {
+pub(super) struct NamedSavepoint {
     name: String,
     /// `None` if the transaction had not yet used a table.
     position: Option<Savepoint>,

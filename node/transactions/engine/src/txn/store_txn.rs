@@ -10,6 +10,7 @@ use node_core::locks::LockMode;
 use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
 use node_core::txn::Write;
+use node_store_api::accesses::AccessKind;
 use node_store_api::row_store::{
     GapLockKind, Isolation, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
     TxnOptions,
@@ -94,6 +95,7 @@ impl StoreTxn for EngineTxn {
 
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
         self.ensure_can_read(mode)?;
+        self.record_access(AccessKind::Read, key);
         let lock = match mode {
             ReadMode::Share => LockMode::Shared,
             ReadMode::Update => LockMode::Exclusive,
@@ -147,6 +149,7 @@ impl StoreTxn for EngineTxn {
         mode: ReadMode,
     ) -> Result<Vec<(Key, Bytes)>, StoreError> {
         self.ensure_can_read(mode)?;
+        self.options.access_log.iter().for_each(|log| log.record_range(AccessKind::Read, range));
         match mode {
             ReadMode::Snapshot => {}
             ReadMode::Latest => self.wait_for_acknowledged_commits()?,
@@ -198,6 +201,7 @@ impl StoreTxn for EngineTxn {
 
     fn lock_or_share(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
         self.ensure_active()?;
+        self.record_access(AccessKind::Read, key);
         let version = self.lock_for_duplicate_check(key, wait.timeout())?;
         Ok(self.own_or_committed_value(key, version))
     }
@@ -290,6 +294,7 @@ impl StoreTxn for EngineTxn {
     }
 
     fn lock_parent(&mut self, key: &Key) -> Result<bool, StoreError> {
+        self.record_access(AccessKind::Read, key);
         self.lock_parent_row(key)
     }
 
