@@ -76,6 +76,11 @@ def serve() -> None:
     execute("php", "-d", "opcache.enable=1", "-S", f"127.0.0.1:{setting('PORT')}", cwd=HOME, env=environment)
 
 
+def settle() -> None:
+    environment = {"MW_CONFIG_FILE": str(journey_directory() / "mediawiki/LocalSettings.php")}
+    execute("php", "maintenance/runJobs.php", cwd=HOME, env=environment)
+
+
 def call_api(client: Client, method: str, action: str, **parameters: str) -> Any:
     """MediaWiki reports an error with status 200, in the body."""
     path = f"/api.php?format=json&formatversion=2&action={action}"

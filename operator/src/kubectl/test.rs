@@ -49,7 +49,8 @@ pub(super) fn test(kubectl: &Kubectl, selected: Option<&str>, args: &TestArgs) -
         let cluster = cluster.map_err(TestError::platform)?;
         let endpoints = forward_endpoints(kubectl, &cluster).map_err(TestError::platform)?;
         let faults = KeptDown { kubectl, cluster: &cluster, renewals: Mutex::default() };
-        (test.traced_user, test.reset) = (args.user.clone(), args.running.reset.clone());
+        test.traced_user.clone_from(&args.user);
+        test.allow_resets(&args.running);
         // Kubernetes has identified the pods, which may have self-signed certificates.
         test.run_on(&RunningCluster::connect(endpoints, TlsPolicy::Required, Some(&faults))?)
     });

@@ -1,18 +1,25 @@
 //! The options that `playground test` and `kubectl aurora test` share.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, value_parser};
 
+use crate::Address;
 use crate::scenarios::Fault;
+
+/// Leaves time for the last scenario within five minutes.
+const SERVER_TIME_LIMIT_SECONDS: u32 = 280;
 
 #[derive(Args, Debug)]
 pub struct TestOptions {
-    /// The program and its arguments. On a running cluster, omit it to test the traffic that is already there.
+    /// The program and its arguments, or the tests of a server. On a running cluster, omit it to test the traffic that is already there.
     #[arg(value_name = "COMMAND", last = true)]
     pub command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) server: ServerOptions,
     /// Query that returns a true value if the data is right. It runs after every run. May be repeated.
     #[arg(long = "check", value_name = "SQL")]
     pub(crate) checks: Vec<String>,
@@ -40,9 +47,9 @@ pub struct TestOptions {
     /// How many kinds of transaction to test, starting with the most frequent.
     #[arg(long, value_name = "N", default_value_t = 20)]
     pub(crate) max_transactions: usize,
-    /// Start no scenario after this time. The report lists the skipped ones.
+    /// Start no scenario after this time. The report lists the skipped ones. Default: 280 for a server.
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u32).range(1..))]
-    pub(crate) time_limit: Option<u32>,
+    time_limit: Option<u32>,
     /// How long the program may take to recover from a fault or to give up a hung connection.
     #[arg(long, value_name = "SECONDS", default_value_t = 35, value_parser = value_parser!(u32).range(1..))]
     recovery_timeout: u32,
@@ -58,11 +65,50 @@ pub struct TestOptions {
 }
 
 #[derive(Args, Debug)]
+#[command(group = clap::ArgGroup::new("has_server").multiple(true).requires("command").conflicts_with_all(["rivals", "retry"]))]
+pub(crate) struct ServerOptions {
+    /// Shell command that runs your server on $PORT. COMMAND is then its tests, which send their requests to $SERVER_URL.
+    #[arg(long, value_name = "COMMAND", group = "has_server")]
+    pub(crate) serve: Option<String>,
+    /// Address of a server that is already running, or that --serve starts on a fixed port, as http://HOST:PORT.
+    #[arg(long, value_name = "URL", group = "has_server", value_parser = parse_server_url)]
+    pub(crate) server: Option<Address>,
+    /// Address of the proxy through which the tests reach the server.
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:0", requires = "has_server")]
+    pub(crate) listen: SocketAddr,
+    /// Shell command that runs the server's queued jobs, after each request that writes.
+    #[arg(long, value_name = "COMMAND", requires = "has_server")]
+    pub(crate) settle: Option<String>,
+    /// Tables to compare although the server also writes them for GET requests or while it is idle.
+    #[arg(long, value_name = "TABLE,...", value_delimiter = ',', requires = "has_server")]
+    pub(crate) compare: Vec<String>,
+}
+
+fn parse_server_url(text: &str) -> Result<Address, &'static str> {
+    let is_plain = |url: &hyper::Uri| {
+        url.scheme_str() == Some("http") && url.path() == "/" && !text.contains(['@', '?', '#'])
+    };
+    let address = |url: hyper::Uri| {
+        let port = if url.authority()?.as_str() == url.host()? { 80 } else { url.port_u16()? };
+        Some(Address { host: url.host()?.trim_matches(['[', ']']).to_owned(), port })
+    };
+    text.parse()
+        .ok()
+        .filter(is_plain)
+        .and_then(address)
+        .ok_or("it must have the form http://HOST:PORT, without TLS or a path")
+}
+
+#[derive(Args, Debug)]
 pub struct RunningClusterOptions {
     /// Shell command that restores the initial data of a running cluster before each run. Without it, no data is
     /// reset, and each run's changes are compared.
-    #[arg(long, value_name = "COMMAND")]
+    #[arg(long, value_name = "COMMAND", conflicts_with = "has_server")]
     pub reset: Option<String>,
+    /// Let a server's test reset this database of a running cluster. It has its initial data again afterwards. May be
+    /// repeated.
+    #[arg(long = "reset-database", value_name = "NAME", requires = "has_server")]
+    pub reset_databases: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -74,6 +120,15 @@ pub(crate) enum OutputFormat {
 }
 
 impl TestOptions {
+    pub fn has_server(&self) -> bool {
+        self.server.serve.is_some() || self.server.server.is_some()
+    }
+
+    pub(crate) fn time_limit(&self) -> Option<Duration> {
+        let default = (self.has_server() && self.only.is_empty()).then_some(SERVER_TIME_LIMIT_SECONDS);
+        self.time_limit.or(default).map(|seconds| Duration::from_secs(seconds.into()))
+    }
+
     pub(crate) fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(self.recovery_timeout.into())
     }
@@ -85,6 +140,6 @@ impl TestOptions {
 
     /// Returns whether a selected scenario needs the binary log. The control runs then have it too.
     pub fn needs_binary_log(&self) -> bool {
-        self.selects(Fault::BlueGreen)
+        self.selects(Fault::BlueGreen) && !self.has_server()
     }
 }

@@ -4,15 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use node_fault_rules::trace::{TraceEvent, Verb};
+use node_sql_types::schema::TableName;
 
 use crate::TestError;
+use crate::data::Column;
 use crate::expected::{CONCURRENT_CONTROLS, Expected, Learning, is_named};
 use crate::runner::{Program, Run, RunPlan, Runner};
 use crate::scheduler::Order;
 use crate::trace::{TransactionKind, describe};
+use crate::verdict::Problem;
 
 /// Two runs can agree by chance, so a difference is reported only after this many.
 const SEQUENTIAL_CONTROLS: usize = 5;
+/// A request's findings are also repeated, and its runs have no current times.
+const REQUEST_CONTROLS: usize = 3;
 /// Control runs start at least this far apart, so that times in seconds differ.
 const CONTROL_INTERVAL: Duration = Duration::from_millis(1_100);
 /// Each further control run skips this many more IDs. It is no multiple of a common step or page size.
@@ -28,6 +33,8 @@ pub(crate) struct Baseline<'a> {
     pub(crate) commit_counts: BTreeMap<TransactionKind, Option<usize>>,
     /// Whether the program's sessions are active at the same time.
     pub(crate) is_concurrent: bool,
+    /// The findings that have occurred again when their scenarios were repeated.
+    pub(crate) confirmed: Vec<(Option<Problem>, BTreeSet<String>)>,
     /// False once the program has turned out to depend on certain IDs.
     skips_ids: bool,
     last_start: Instant,
@@ -59,15 +66,8 @@ impl<'a> Baseline<'a> {
         };
         first.require_success("without any fault, the command")?;
         require_commits(&first, runner)?;
-        let exists = |name: &str| {
-            first.changes.0.iter().any(|(table, changes)| {
-                is_named(name, table, None)
-                    || changes.columns.iter().any(|column| is_named(name, table, Some(&column.name)))
-            })
-        };
-        if let Some(name) = runner.options.ignore.iter().find(|name| !exists(name)) {
-            return Err(TestError::Untestable(format!("--ignore {name} names no table and no TABLE.COLUMN")));
-        }
+        let columns = first.changes.0.iter().map(|(name, table)| (name, &table.columns[..]));
+        require_known_names("--ignore", &runner.options.ignore, columns, true)?;
         Self::new(runner, plan, first, is_concurrent, began).with_second_run()
     }
 
@@ -89,7 +89,17 @@ impl<'a> Baseline<'a> {
         let (expected, skips_ids) = (Expected::learn(&[&first.changes], learning), runner.resets_data());
         let runs = vec![first];
         let commit_counts = count_commits(&runs);
-        Self { runner, plan, runs, expected, commit_counts, is_concurrent, skips_ids, last_start }
+        Self {
+            runner,
+            plan,
+            runs,
+            expected,
+            commit_counts,
+            is_concurrent,
+            confirmed: Vec::new(),
+            skips_ids,
+            last_start,
+        }
     }
 
     fn with_second_run(mut self) -> Result<Self, TestError> {
@@ -110,8 +120,13 @@ impl<'a> Baseline<'a> {
         self.runs.iter().map(|run| run.trace.commits().count()).min().unwrap_or(0)
     }
 
+    pub(crate) fn is_of_requests(&self) -> bool {
+        self.first().exits[0].response().is_some()
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
-        self.runs.len() >= if self.is_concurrent { CONCURRENT_CONTROLS } else { SEQUENTIAL_CONTROLS }
+        let sequential = if self.is_of_requests() { REQUEST_CONTROLS } else { SEQUENTIAL_CONTROLS };
+        self.runs.len() >= if self.is_concurrent { CONCURRENT_CONTROLS } else { sequential }
     }
 
     fn run_control(&mut self, skipped_ids: u64) -> Result<Run, TestError> {
@@ -119,7 +134,9 @@ impl<'a> Baseline<'a> {
         let order =
             self.plan.order.map(|_| if number == 1 { Order::NewestFirst } else { Order::Random(number) });
         self.runner.interruption.pause(CONTROL_INTERVAL.saturating_sub(self.last_start.elapsed()))?;
-        self.last_start = Instant::now();
+        if !self.is_of_requests() {
+            self.last_start = Instant::now();
+        }
         self.runner.run(&RunPlan { order, skipped_ids, ..self.plan.clone() })
     }
 
@@ -128,7 +145,11 @@ impl<'a> Baseline<'a> {
         let first = self.first();
         run.exits == first.exits
             && run.checks == first.checks
-            && (self.is_concurrent || changed(run) == changed(first))
+            && if self.is_of_requests() {
+                run.changes.changed_tables() == first.changes.changed_tables()
+            } else {
+                self.is_concurrent || changed(run) == changed(first)
+            }
     }
 
     pub(crate) fn add_control(&mut self) -> Result<(), TestError> {
@@ -168,7 +189,7 @@ impl<'a> Baseline<'a> {
 
     fn require_repeatable_rows(&self) -> Result<(), TestError> {
         let Some(name) = self.expected.unrepeatable_tables().next() else { return Ok(()) };
-        if self.plan.order.is_some() || !self.runner.options.checks.is_empty() {
+        if self.plan.order.is_some() || self.is_of_requests() || !self.runner.options.checks.is_empty() {
             return Ok(());
         }
         let [first, last] =
@@ -195,6 +216,24 @@ impl<'a> Baseline<'a> {
         );
         Err(TestError::Untestable(format!("this --check {state}: {}", self.runner.options.checks[check])))
     }
+}
+
+/// Refuses a value of an option that names none of these tables.
+pub(crate) fn require_known_names<'a>(
+    option: &str,
+    names: &[String],
+    tables: impl Iterator<Item = (&'a TableName, &'a [Column])> + Clone,
+    allows_columns: bool,
+) -> Result<(), TestError> {
+    let exists = |name: &str| {
+        tables.clone().any(|(table, columns)| {
+            is_named(name, table, None)
+                || allows_columns && columns.iter().any(|column| is_named(name, table, Some(&column.name)))
+        })
+    };
+    let Some(name) = names.iter().find(|name| !exists(name)) else { return Ok(()) };
+    let columns = if allows_columns { " and no TABLE.COLUMN" } else { "" };
+    Err(TestError::Untestable(format!("{option} {name} names no table{columns}")))
 }
 
 fn count_commits(runs: &[Run]) -> BTreeMap<TransactionKind, Option<usize>> {

@@ -1,11 +1,12 @@
 //! The rows that a run has inserted, updated and deleted.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use jiff::Timestamp;
 use node_sql_types::schema::TableName;
 
-use crate::data::{Column, ColumnKind, Table, Tables};
+use crate::data::{Column, ColumnKind, StoredRow, Table, Tables};
+use crate::http::is_secret_name;
 use crate::outline::outline;
 
 const VALUE_SHOWN_MAX: usize = 40;
@@ -46,8 +47,6 @@ pub(crate) struct TableChanges {
 #[derive(Clone, Default)]
 pub(crate) struct Changes(pub(crate) BTreeMap<TableName, TableChanges>);
 
-type StoredRow = Vec<Option<String>>;
-
 fn number(value: &Option<String>) -> f64 {
     value.as_ref().and_then(|text| text.parse().ok()).unwrap_or(0.0)
 }
@@ -64,12 +63,17 @@ fn to_cell(value: &Option<String>) -> Cell {
 impl Changes {
     /// With `is_relative`, an updated number appears as its difference, because the runs start from different data.
     pub(crate) fn between(before: &Tables, after: &Tables, is_relative: bool, run_start: Timestamp) -> Self {
-        let compare = |(name, table): (&TableName, &Table)| {
+        let compare = |(name, table): (&TableName, &std::sync::Arc<Table>)| {
             let old = before.get(name).filter(|old| old.columns == table.columns);
             let changes = TableChanges::between(old.map_or(&[], |old| &old.rows), table, is_relative);
             (name.clone(), changes.with_outlines(run_start))
         };
         Self(after.iter().map(compare).collect())
+    }
+
+    pub(crate) fn changed_tables(&self) -> BTreeSet<TableName> {
+        let changed = self.0.iter().filter(|(_, table)| table.rows.iter().any(|rows| !rows.is_empty()));
+        changed.map(|(name, _)| name.clone()).collect()
     }
 
     pub(crate) fn describe(&self) -> Vec<String> {
@@ -82,14 +86,14 @@ impl Changes {
 }
 
 impl TableChanges {
-    fn between(before: &[StoredRow], Table { columns, rows: after }: &Table, is_relative: bool) -> Self {
-        let has_key = columns.iter().any(|column| column.is_primary);
-        let key = |row: &'_ StoredRow| -> StoredRow {
-            row.iter()
-                .zip(columns)
-                .filter(|(_, column)| column.is_primary || !has_key)
-                .map(|(value, _)| value.clone())
-                .collect()
+    fn between(before: &[StoredRow], table: &Table, is_relative: bool) -> Self {
+        let initial_sum = |index: usize| before.iter().map(|row| number(&row[index])).sum();
+        let (columns, initial_rows, key) = (&table.columns, before.len(), |row: &_| table.key_of(row));
+        let initial_sums = (0..columns.len()).map(initial_sum).collect();
+        let (before, after) = if std::ptr::eq(before, &table.rows[..]) {
+            (&[][..], &[][..])
+        } else {
+            (before, &table.rows[..])
         };
         let mut old_rows = HashMap::<StoredRow, Vec<&StoredRow>>::new();
         before.iter().for_each(|row| old_rows.entry(key(row)).or_default().push(row));
@@ -122,12 +126,11 @@ impl TableChanges {
             rows[Change::Deleted as usize].push(old.iter().map(to_cell).collect());
         }
         rows[Change::Deleted as usize].sort();
-        let initial_sum = |index: usize| before.iter().map(|row| number(&row[index])).sum();
         Self {
             columns: columns.clone(),
             rows,
-            initial_rows: before.len(),
-            initial_sums: (0..columns.len()).map(initial_sum).collect(),
+            initial_rows,
+            initial_sums,
             added_sums: added_sums.into_iter().map(round).collect(),
         }
     }
@@ -145,7 +148,15 @@ impl TableChanges {
                 });
             }
             let (is_auto_increment, is_unique, outline_of) = (false, false, Some(index));
-            self.columns.push(Column { name, kind, is_auto_increment, is_primary, is_unique, outline_of });
+            self.columns.push(Column {
+                name,
+                kind,
+                is_auto_increment,
+                is_primary,
+                is_unique,
+                is_generated: false,
+                outline_of,
+            });
             self.initial_sums.push(0.0);
             self.added_sums.push(0.0);
         }
@@ -162,23 +173,23 @@ impl TableChanges {
 
     /// Returns a line such as `updated orders (id=1, status='paid')`.
     pub(crate) fn describe_row(&self, name: &TableName, change: Change, row: &Row) -> String {
+        let verb = ["inserted", "updated", "deleted"][change as usize];
+        format!("{verb} {} ({})", name.table, self.describe_cells(row, |_| true))
+    }
+
+    pub(crate) fn describe_cells(&self, row: &Row, is_shown: impl Fn(&Column) -> bool) -> String {
         let describe = |(column, cell): (&Column, &Cell)| match cell {
-            _ if column.outline_of.is_some() => None,
+            _ if column.outline_of.is_some() || !is_shown(column) => None,
             Cell::Unchanged => None,
             Cell::Null => Some(format!("{}=NULL", column.name)),
             Cell::Value(text) if column.is_number() => Some(format!("{}={text}", column.name)),
+            Cell::Value(_) if is_secret_name(&column.name) => Some(format!("{}=***", column.name)),
             Cell::Value(text) => {
                 let start: String = text.chars().take(VALUE_SHOWN_MAX).collect();
                 let rest = if start.len() < text.len() { "…" } else { "" };
                 Some(format!("{}='{}{rest}'", column.name, start.replace(char::is_control, " ")))
             }
         };
-        let cells: Vec<String> = self.columns.iter().zip(row).filter_map(describe).collect();
-        format!(
-            "{} {} ({})",
-            ["inserted", "updated", "deleted"][change as usize],
-            name.table,
-            cells.join(", ")
-        )
+        Vec::from_iter(self.columns.iter().zip(row).filter_map(describe)).join(", ")
     }
 }

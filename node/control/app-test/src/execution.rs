@@ -1,31 +1,25 @@
 //! Runs programs on a cluster, follows their statements, and injects one fault or race.
 
-use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crds::cluster::ClusterMode;
 use node_fault_rules::trace::{ResumeAction, TraceEvent, TraceSettings};
 use node_sql_types::faults::{FaultAction, FaultEvent, FaultRule, FaultTiming};
-use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::NamedTempFile;
 
+use crate::activity::{Activity, QUIET_TIME, SETTLE_TIME_MAX};
+use crate::http::{PendingResponse, Response};
 use crate::links::{Links, with_links};
+use crate::process::{Process, last_lines};
 use crate::runner::{Action, Exit, Injection, Invocation, Program, RunPlan, Runner};
 use crate::scheduler::{BLOCKED_TIME, Schedule, Scheduler};
 use crate::trace::{SessionId, Step, StepBuilder, Trace};
 use crate::{Cluster, SwitchoverStage, TestError};
 
 const TICK: Duration = Duration::from_millis(5);
-const OUTPUT_LINES: usize = 20;
-const OUTPUT_BYTES_MAX: u64 = 64 * 1024;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a test without a command watches the traffic, and how long it waits for the place of its fault.
 const WATCH_TIMES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(15)];
-/// After the command, an application may finish its work in the background. It is done once it is quiet for the first
-/// time, or after the second.
-const SETTLE_TIMES: [Duration; 2] = [Duration::from_millis(150), Duration::from_secs(2)];
 /// How long an application may take to react to the command or to a fault.
 const REACTION_TIME: Duration = Duration::from_secs(3);
 /// How long a commit waits for a replica that is being added.
@@ -39,13 +33,15 @@ pub(crate) struct Execution {
     pub(crate) trace: Trace,
     /// How many steps the trace had when the second program started.
     pub(crate) steps_of_first_program: usize,
+    /// How many it had when the `--settle` command started.
+    pub(crate) steps_before_settling: usize,
     pub(crate) schedule: Schedule,
     pub(crate) instances: Vec<String>,
 }
 
 impl Execution {
     pub(crate) fn has_succeeded(&self) -> bool {
-        self.exits.iter().all(|exit| *exit == Exit::Success)
+        self.exits.iter().all(Exit::is_success)
     }
 
     pub(crate) fn has_timed_out(&self) -> bool {
@@ -53,23 +49,14 @@ impl Execution {
     }
 
     pub(crate) fn describe_exit(&self) -> String {
-        match self.exits.iter().find(|exit| **exit != Exit::Success) {
-            None | Some(Exit::Success) => "exited with 0".to_owned(),
-            Some(Exit::Failure(text)) => text.clone(),
-            Some(Exit::Timeout) => format!("was still running after {} s", self.duration.as_secs()),
+        match self.exits.iter().find(|exit| !exit.is_success()).unwrap_or(&self.exits[0]) {
+            Exit::Timeout => format!("was still running after {} s", self.duration.as_secs()),
+            exit => exit.describe(),
         }
     }
 
     pub(crate) fn last_output(&self) -> Vec<String> {
-        let mut bytes = Vec::new();
-        // Missing output changes no verdict.
-        _ = self.output.reopen().and_then(|mut file| {
-            file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
-            file.read_to_end(&mut bytes)
-        });
-        let text = String::from_utf8_lossy(&bytes);
-        let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(OUTPUT_LINES)..].iter().map(|line| (*line).to_owned()).collect()
+        last_lines(&self.output)
     }
 
     pub(crate) fn require_success(&self, subject: &str) -> Result<(), TestError> {
@@ -94,23 +81,28 @@ impl Execution {
     }
 }
 
-/// A program's process. Dropping it kills its process group.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
-        _ = self.0.wait();
-    }
+/// A program that has started.
+enum Task {
+    Process(Process),
+    Request(PendingResponse),
+    Ended(Exit),
 }
 
-impl Process {
-    fn exit(&mut self) -> Result<Option<Exit>, TestError> {
-        Ok(self.0.try_wait()?.map(|status| match status.code() {
-            Some(0) => Exit::Success,
-            Some(code) => Exit::Failure(format!("exited with {code}")),
-            None => Exit::Failure(format!("ended with {status}")),
-        }))
+impl Task {
+    fn exit(&mut self, runner: &Runner<'_>) -> Result<Option<Exit>, TestError> {
+        let answer = match self {
+            Self::Process(process) => return process.exit(),
+            Self::Ended(exit) => return Ok(Some(exit.clone())),
+            Self::Request(pending) => pending.poll(),
+        };
+        let exit = answer.map(|answer| match answer.zip(runner.server) {
+            Some(((response, secrets), server)) => {
+                server.secrets.lock().extend(secrets);
+                Exit::Response(response)
+            }
+            None => Exit::Failure("lost its connection".to_owned()),
+        });
+        Ok(exit.inspect(|exit| *self = Self::Ended(exit.clone())))
     }
 }
 
@@ -125,15 +117,16 @@ struct Supervisor<'a, 'l> {
     output: &'a NamedTempFile,
     trace: Trace,
     steps_of_first_program: usize,
+    steps_before_settling: usize,
     scheduler: Option<Scheduler>,
     /// How often the program has reached the injection's place.
     visits: usize,
     /// The step that the injection holds, and since when.
     held: Option<(Step, Instant)>,
-    rival: Option<Process>,
+    rival: Option<Task>,
     /// The statement of another session that has been running for longest while a step is held.
     running: Option<(SessionId, Instant)>,
-    last_event: Instant,
+    activity: Activity,
     deadline: Instant,
 }
 
@@ -150,6 +143,8 @@ pub(crate) fn execute(
         replica_lag: plan.replica_lag,
         is_down: false,
         skipped_ids: plan.skipped_ids,
+        records_accesses: plan.records_accesses,
+        forwarding: None,
     };
     let (mut builder, mut down) = (StepBuilder::default(), Vec::new());
     let result = with_links(cluster, &settings, runner.interruption, |links| {
@@ -164,12 +159,13 @@ pub(crate) fn execute(
             output: &output,
             trace: Trace::default(),
             steps_of_first_program: usize::MAX,
+            steps_before_settling: usize::MAX,
             scheduler: plan.order.map(|order| Scheduler::new(order, plan.threads, plan.preemption.clone())),
             visits: 0,
             held: None,
             rival: None,
             running: None,
-            last_event: began,
+            activity: Activity::new(runner.polls()),
             deadline: began + plan.timeout,
         };
         let exits = supervisor.run()?;
@@ -177,15 +173,18 @@ pub(crate) fn execute(
             exits,
             began.elapsed(),
             supervisor.trace,
-            supervisor.steps_of_first_program,
+            [supervisor.steps_of_first_program, supervisor.steps_before_settling],
             supervisor.scheduler,
         ))
     });
-    cluster.end_daemons();
-    let down = down.iter().filter(|_| !runner.platform.is_temporary());
+    if runner.server.is_none() {
+        cluster.end_daemons();
+    }
+    let down = down.iter().filter(|_| !runner.is_temporary());
     let restored =
         down.map(|instance| cluster.bring_back(&cluster.instances()[*instance])).fold(Ok(()), Result::and);
-    let ((exits, duration, mut trace, steps_of_first_program, scheduler), rest) = result?;
+    let ((exits, duration, mut trace, [steps_of_first_program, steps_before_settling], scheduler), rest) =
+        result?;
     // The programs have been killed by now, which looks like a client that gives up.
     let rest = rest.into_iter().filter(|(_, record)| !matches!(record.event, TraceEvent::Abandoned));
     rest.for_each(|(instance, record)| _ = trace.push(builder.build(instance, record)));
@@ -201,6 +200,7 @@ pub(crate) fn execute(
         output,
         trace,
         steps_of_first_program,
+        steps_before_settling,
         schedule,
         instances: cluster.instances().to_vec(),
     })
@@ -223,8 +223,10 @@ impl<'a> Supervisor<'a, '_> {
         if let (Some(process), Some(Action::Race { rival, .. })) = (self.rival.take(), self.action()) {
             exits.push(self.complete(rival, Some(process))?);
         }
-        if !self.runner.platform.is_temporary() {
-            self.wait_for_application(exits.iter().all(|exit| *exit == Exit::Success))?;
+        if self.runner.server.is_some() {
+            self.settle()?;
+        } else if !self.runner.is_temporary() {
+            self.wait_for_application(exits.iter().all(Exit::is_success))?;
         }
         Ok(exits)
     }
@@ -233,26 +235,38 @@ impl<'a> Supervisor<'a, '_> {
         self.plan.injection.as_ref().map(|injection| &injection.action)
     }
 
-    fn spawn(&self, program: &Program) -> Result<Option<Process>, TestError> {
-        let words = match &program.invocation {
-            Invocation::Command(words) => words.clone(),
-            Invocation::Shell(script) => vec!["sh".into(), "-c".into(), script.into()],
-            Invocation::ExistingTraffic => return Ok(None),
-        };
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).stdin(Stdio::null());
-        let writer = if self.plan.has_one_writer { 0 } else { program.writer };
-        self.cluster.endpoints().set_environment(&mut command, writer, self.plan.has_one_writer);
-        let child = self.cluster.spawn(command, File::options().append(true).open(self.output.path())?);
-        Ok(Some(Process(child.map_err(TestError::file("run", Path::new(&words[0])))?)))
+    fn spawn(&self, program: &Program) -> Result<Option<Task>, TestError> {
+        Ok(match (&program.invocation, self.runner.server) {
+            (Invocation::Request(request), Some(server)) => {
+                Some(Task::Request(server.proxy.replay(request.clone())))
+            }
+            _ => self
+                .runner
+                .spawn(self.cluster, program, self.plan.has_one_writer, self.output)?
+                .map(Task::Process),
+        })
+    }
+
+    /// Lets a server finish the work that its requests have queued.
+    fn settle(&mut self) -> Result<(), TestError> {
+        // A commit that still hangs must not take effect after the next reset.
+        if let Some((step, _)) = self.held.take() {
+            self.resume(&step, disconnect());
+        }
+        self.wait_until_quiet()?;
+        let Some(script) = self.runner.options.server.settle.clone() else { return Ok(()) };
+        (self.steps_before_settling, self.deadline) =
+            (self.trace.steps.len(), Instant::now() + self.runner.timeout);
+        self.wait_for_exit(self.spawn(&Program { invocation: Invocation::Shell(script), writer: 0 })?)?;
+        self.wait_until_quiet()
     }
 
     /// Waits for a program that has started, and runs it again if it fails and the plan has retries.
-    fn complete(&mut self, program: &Program, process: Option<Process>) -> Result<Exit, TestError> {
+    fn complete(&mut self, program: &Program, process: Option<Task>) -> Result<Exit, TestError> {
         let mut exit = self.wait_for_exit(process)?;
         for _ in 0..self.plan.retries {
-            if matches!(exit, Exit::Failure(_)) {
-                if self.rival.is_none() {
+            if exit.is_transient() || exit.response().is_some_and(Response::is_failure) {
+                if self.rival.is_none() && self.runner.server.is_none() {
                     self.cluster.end_daemons();
                 }
                 let end = Instant::now() + RETRY_DELAY;
@@ -264,12 +278,12 @@ impl<'a> Supervisor<'a, '_> {
         Ok(exit)
     }
 
-    fn wait_for_exit(&mut self, mut process: Option<Process>) -> Result<Exit, TestError> {
+    fn wait_for_exit(&mut self, mut process: Option<Task>) -> Result<Exit, TestError> {
         let (began, mut exit) = (Instant::now(), None);
         self.follow_until(|this| {
             let awaits_fault = this.plan.injection.is_some() && this.trace.fault.is_none();
             exit = match &mut process {
-                Some(process) => process.exit()?,
+                Some(process) => process.exit(this.runner)?,
                 None => (began.elapsed() >= WATCH_TIMES[usize::from(awaits_fault)]).then_some(Exit::Success),
             };
             Ok(exit.is_some())
@@ -305,10 +319,14 @@ impl<'a> Supervisor<'a, '_> {
         self.wait_until_quiet()
     }
 
+    fn quiet_time(&self) -> Duration {
+        self.plan.quiet_time.unwrap_or(QUIET_TIME)
+    }
+
     fn wait_until_quiet(&mut self) -> Result<(), TestError> {
         let (began, deadline) = (Instant::now(), self.deadline);
-        self.deadline = began + SETTLE_TIMES[1];
-        self.follow_until(|this| Ok(this.last_event.max(began).elapsed() >= SETTLE_TIMES[0]))?;
+        self.deadline = began + SETTLE_TIME_MAX + self.quiet_time();
+        self.follow_until(|this| Ok(this.activity.is_quiet(began, this.quiet_time())))?;
         self.deadline = deadline + began.elapsed();
         Ok(())
     }
@@ -340,7 +358,7 @@ impl<'a> Supervisor<'a, '_> {
 
     fn on_step(&mut self, step: Step) -> Result<(), TestError> {
         let now = Instant::now();
-        self.last_event = now;
+        self.activity.observe(&step, now);
         match step.event {
             TraceEvent::Statement { .. } | TraceEvent::Commit => {
                 _ = self.running.get_or_insert((step.session, now))
@@ -413,7 +431,13 @@ impl<'a> Supervisor<'a, '_> {
                     .try_for_each(|replica| self.cluster.bring_back(&self.cluster.instances()[*replica]))?;
             }
             Action::Race { rival, .. } => {
+                if self.chooses_writers() {
+                    let target =
+                        (instance + usize::from(!self.plan.has_one_writer)) % self.cluster.instances().len();
+                    self.links.forward_to(Some(target))?;
+                }
                 (self.rival, self.running) = (self.spawn(rival)?, None);
+                self.steps_of_first_program = self.trace.steps.len();
                 // The step enters the trace when it is resumed, after the rival's statements.
                 self.held = Some((step, now));
                 return Ok(());
@@ -421,12 +445,18 @@ impl<'a> Supervisor<'a, '_> {
         }
         if matches!(injection.action, Action::Hang | Action::TakeDown | Action::SwitchOver) {
             self.scheduler.iter_mut().for_each(Scheduler::end_turn);
+            self.activity.forget_sessions();
         }
         if matches!(injection.action, Action::Hang | Action::AddReplicas | Action::Delay(_)) {
             self.held = Some((step.clone(), now));
         }
         self.trace.fault = Some(self.trace.push(step));
         Ok(())
+    }
+
+    /// Returns whether the test, instead of the application, decides on which writer a rival runs.
+    fn chooses_writers(&self) -> bool {
+        self.runner.server.is_some() && self.runner.platform.mode() == ClusterMode::MultiMaster
     }
 
     fn take_down(&mut self, instance: usize) -> Result<(), TestError> {
@@ -448,13 +478,18 @@ impl<'a> Supervisor<'a, '_> {
             }
             Some(Action::Delay(time)) => waited > *time,
             Some(Action::Race { time, .. }) => {
-                self.rival.as_mut().map_or(Ok(None), Process::exit)?.is_some()
+                // A request may continue after its response.
+                let is_silent = self.plan.quiet_time.is_none_or(|time| self.activity.last.elapsed() >= time);
+                self.rival.as_mut().map_or(Ok(None), |rival| rival.exit(self.runner))?.is_some() && is_silent
                     || self.running.is_some_and(|(_, since)| since.elapsed() > 2 * BLOCKED_TIME)
                     || waited > *time
             }
             _ => false,
         };
         if let Some((step, _)) = self.held.take_if(|_| is_over) {
+            if self.rival.is_some() && self.chooses_writers() {
+                self.links.forward_to(None)?;
+            }
             self.resume(&step, ResumeAction::Continue);
             if self.trace.fault.is_none() {
                 self.trace.fault = Some(self.trace.push(step));

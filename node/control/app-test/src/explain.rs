@@ -42,11 +42,15 @@ pub(crate) fn source_of(trace: &Trace, index: usize) -> Option<String> {
 fn abbreviate(text: &str) -> String {
     let from = skip_select_list(text).filter(|_| text.len() > STATEMENT_SHOWN_MAX);
     let text = from.map_or_else(|| text.to_owned(), |rest| format!("SELECT … {rest}"));
-    let start: String = text.chars().take(STATEMENT_SHOWN_MAX).collect();
+    shorten_text(&text, STATEMENT_SHOWN_MAX)
+}
+
+pub(crate) fn shorten_text(text: &str, max: usize) -> String {
+    let start: String = text.chars().take(max).collect();
     if start.len() < text.len() { start + "…" } else { start }
 }
 
-fn describe_step(step: &Step) -> Option<String> {
+pub(crate) fn describe_step(step: &Step) -> Option<String> {
     Some(match &step.event {
         TraceEvent::Statement { statement, comment, .. } => {
             let source = comment.as_deref().map(|it| format!("  -- {}", location(it)));
@@ -56,7 +60,9 @@ fn describe_step(step: &Step) -> Option<String> {
         TraceEvent::RolledBack => "ROLLBACK".to_owned(),
         TraceEvent::Finished { error: Some(code), .. } => format!("error {code}"),
         TraceEvent::Abandoned => "gives up the statement".to_owned(),
-        TraceEvent::Commit | TraceEvent::Finished { .. } | TraceEvent::Closed => return None,
+        TraceEvent::Commit | TraceEvent::Accessed(_) | TraceEvent::Finished { .. } | TraceEvent::Closed => {
+            return None;
+        }
     })
 }
 
@@ -91,7 +97,7 @@ pub(crate) fn after_fault(run: &Execution) -> Vec<String> {
     shorten(describe_steps(run, run.trace.steps[fault + 1..end].iter()), AFTER_FAULT_LINES)
 }
 
-/// Describes a race, from the first statement of the held transaction to its commit.
+/// Describes a race among threads, from the first statement of the held transaction to its commit.
 pub(crate) fn interleaving(run: &Execution) -> Vec<String> {
     let (trace, Some(held)) = (&run.trace, run.trace.fault) else { return Vec::new() };
     let mut open = Vec::from([trace.steps[held].session]);

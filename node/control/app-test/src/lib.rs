@@ -2,25 +2,32 @@
 //! (`docs/rfcs/0027-application-tests.md`).
 //!
 //! A test runs the program without faults to learn its transactions and its changes (`baseline`, `expected`), runs it
-//! once for each scenario (`scenarios`, `races`, `runner`), and compares (`verdict`).
+//! once for each scenario (`scenarios`, `races`, `runner`), and compares (`verdict`). For a `server`, each recorded
+//! request is such a program.
 //!
 //! Invariants:
 //! - A scenario passes only if some evidence could have failed it. No column or table name makes a scenario pass.
 //! - The instances are controlled only through SQL, and keep nothing once the test's connections have closed.
 #![allow(missing_docs, reason = "items are documented where their names are not enough")]
 
+mod accesses;
+mod activity;
 mod args;
 mod baseline;
 mod changes;
 mod data;
+mod deciding_steps;
 mod execution;
 mod expected;
 mod explain;
+mod faults;
+mod http;
 mod interruption;
 mod junit;
 mod links;
 mod outline;
 mod platform;
+mod process;
 mod races;
 mod report;
 mod rule;
@@ -28,8 +35,10 @@ mod runner;
 mod running_cluster;
 mod scenarios;
 mod scheduler;
+mod server;
 mod session;
 mod sql_text;
+mod summary;
 mod trace;
 mod verdict;
 

@@ -92,7 +92,11 @@ pub(crate) fn with_links<T>(
 ) -> Result<(T, Vec<(usize, TraceRecord)>), TestError> {
     let count = cluster.instances().len();
     // No statement is held before all instances are attached.
-    let passive = TraceSettings { user: settings.user.clone(), ..TraceSettings::default() };
+    let passive = TraceSettings {
+        user: settings.user.clone(),
+        records_accesses: settings.records_accesses,
+        ..TraceSettings::default()
+    };
     let shared = Shared {
         cluster,
         token: node_locks::runtime::random_u64(),
@@ -107,10 +111,16 @@ pub(crate) fn with_links<T>(
             let (shared, sender) = (&shared, sender.clone());
             scope.spawn(move || shared.follow(instance, &sender));
         }
-        let _stop = StopOnDrop(&shared.stop);
+        let stop = StopOnDrop(&shared.stop);
         links.wait_until_attached(interruption)?;
         (0..count).for_each(|instance| links.configure(instance, |own| own.clone_from(settings)));
-        work(&mut links)
+        let result = work(&mut links);
+        drop(stop);
+        // Any request ends the wait of the current poll.
+        for session in links.sessions.iter_mut().flatten() {
+            _ = shared.send(session, TraceRequest::Resume { sequence: 0, action: ResumeAction::Continue });
+        }
+        result
     })?;
     Ok((result, std::iter::from_fn(|| links.next(Duration::ZERO)).collect()))
 }
@@ -194,6 +204,20 @@ impl Links<'_> {
 
     pub(crate) fn resume(&mut self, instance: usize, sequence: u64, action: ResumeAction) {
         self.request(instance, &TraceRequest::Resume { sequence, action });
+    }
+
+    /// Makes all other instances forward their new transactions to this one, or with `None` ends that.
+    pub(crate) fn forward_to(&mut self, target: Option<usize>) -> Result<(), SqlError> {
+        let (shared, number) = (self.shared, node_locks::runtime::random_u64());
+        target.iter().try_for_each(|it| {
+            self.with_session(*it, |session| shared.send(session, TraceRequest::AcceptForwarding).map(drop))
+        })?;
+        for instance in 0..self.sessions.len() {
+            self.configure(instance, |settings| {
+                settings.forwarding = target.filter(|it| *it != instance).map(|_| number)
+            });
+        }
+        Ok(())
     }
 
     pub(crate) fn replicas(&mut self) -> Vec<usize> {

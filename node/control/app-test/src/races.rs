@@ -10,8 +10,8 @@ use node_fault_rules::trace::Verb;
 use crate::TestError;
 use crate::baseline::Baseline;
 use crate::changes::Change;
+use crate::deciding_steps::explain_race;
 use crate::expected::{Anomaly, Comparison, Expected};
-use crate::explain;
 use crate::runner::{Action, Exit, Injection, Program, Run, RunPlan, Runner};
 use crate::scenarios::{Fault, Label, name_statement, owners};
 use crate::scheduler::{Order, Preemption};
@@ -20,7 +20,7 @@ use crate::trace::{Position, ProgramPoint, Step, Trace, Writes};
 use crate::verdict::{Judge, Outcome, Problem, Verdict};
 
 /// A rival that waits for a named lock shows no statement. It gets twice its usual time, and this much more.
-const RIVAL_TIME_MARGIN: Duration = Duration::from_millis(500);
+pub(crate) const RIVAL_TIME_MARGIN: Duration = Duration::from_millis(500);
 
 pub(crate) struct Race<T> {
     pub(crate) label: Label,
@@ -52,7 +52,7 @@ impl<'a> RaceLabeler<'a> {
 }
 
 /// Names the anomaly and its fix. `comparison` is that with the nearest serial order.
-fn diagnose(run: &Run, comparison: &Comparison) -> (&'static str, &'static str) {
+pub(crate) fn diagnose(run: &Run, comparison: &Comparison) -> (&'static str, &'static str) {
     let own = run.trace.fault.map(|held| run.trace.since_commit(held)).unwrap_or_default();
     let statements = Vec::from_iter(own.iter().filter_map(|index| run.trace.steps[*index].statement()));
     let has_examined = |table| {
@@ -120,7 +120,7 @@ fn explain_finding(
     on_one_writer: impl FnOnce() -> Result<Verdict, TestError>,
 ) -> Result<Verdict, TestError> {
     if verdict.is_finding() {
-        (verdict.interleaving, verdict.output) = (explain::interleaving(run), run.last_output());
+        explain_race(&mut verdict, run);
         let writers = BTreeSet::from_iter(
             run.trace.steps.iter().filter(|it| it.place.is_some()).map(|it| it.session.instance),
         );
@@ -364,6 +364,7 @@ impl<'a> Rivalry<'a> {
             timeout: 5 * serial.duration + runner.options.recovery_timeout(),
             retries: runner.retries(),
             has_one_writer,
+            records_accesses: true,
             ..runner.plan(&[self.programs[held]])
         })?;
         if run.trace.fault.is_none() {

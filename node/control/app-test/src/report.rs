@@ -8,13 +8,18 @@ use crds::cluster::ClusterMode;
 use serde::Serialize;
 
 use crate::args::OutputFormat;
+use crate::http::Secrets;
 use crate::runner::Run;
 use crate::scenarios::{Fault, Label, STALE_ENDPOINT_SECONDS};
+use crate::summary::ServerSummary;
 use crate::trace::describe;
 use crate::verdict::{Outcome, Problem, Verdict};
 use crate::{TestError, TestOptions, error_chain, explain, junit};
 
 const OUTPUT_LINES_SHOWN: usize = 5;
+/// A server's findings show less, and the JSON has the rest.
+const REQUEST_ROWS_SHOWN: usize = 2;
+const REQUEST_LINE_MAX: usize = 180;
 pub(crate) const OUT_OF_TIME: &str = "Skipped, because --time-limit was reached.";
 
 pub(crate) fn print_notice(text: &str) {
@@ -31,6 +36,8 @@ pub(crate) struct ScenarioResult {
     pub(crate) mode: ClusterMode,
     scenario: Fault,
     pub(crate) title: String,
+    /// The request, or the two that race, in the test of a server.
+    pub(crate) request: Option<String>,
     transaction: String,
     /// The transaction's name, even if another one has the same.
     #[serde(skip)]
@@ -44,7 +51,7 @@ pub(crate) struct ScenarioResult {
     /// The command that runs this scenario alone.
     replay: String,
     /// Whether `--accepted` lists this finding.
-    accepted: bool,
+    pub(crate) accepted: bool,
     #[serde(skip)]
     pub(crate) is_failure: bool,
     pub(crate) seconds: f64,
@@ -58,11 +65,40 @@ fn problem_name(problem: Option<Problem>) -> String {
 }
 
 impl ScenarioResult {
+    pub(crate) fn mark(&self) -> &'static str {
+        match self.verdict.outcome {
+            Outcome::Passed => "ok",
+            Outcome::Failed => "FAIL",
+            Outcome::Error => "ERROR",
+            Outcome::CannotJudge => "?",
+            Outcome::NotExercised => "--",
+        }
+    }
+
+    pub(crate) fn describe_fault(&self) -> String {
+        if self.statements.is_empty() {
+            self.title.clone()
+        } else {
+            format!("{}, in {}", self.title, self.transaction)
+        }
+    }
+
+    /// Accepting a server's finding also accepts the later ones with the same key.
+    pub(crate) fn acceptance_key(&self) -> (&'static str, Option<&str>, String, &'static str) {
+        (self.mode.argument(), self.request.as_deref(), problem_name(self.verdict.problem), self.mark())
+    }
+
+    pub(crate) fn finding(&self) -> String {
+        format!("Finding: {} {}", self.id, problem_name(self.verdict.problem))
+    }
+
     pub(crate) fn details(&self) -> Vec<String> {
-        let verdict = &self.verdict;
+        let (verdict, is_brief) = (&self.verdict, self.request.is_some());
         let mut lines = Vec::from_iter((!verdict.message.is_empty()).then(|| verdict.message.clone()));
         let indented = |rows: &[String]| Vec::from_iter(rows.iter().map(|row| format!("  {row}")));
-        lines.extend(indented(&verdict.rows));
+        let shorten = |row: &String| explain::shorten_text(row, REQUEST_LINE_MAX);
+        let brief_rows = Vec::from_iter(verdict.rows.iter().take(REQUEST_ROWS_SHOWN).map(shorten));
+        lines.extend(indented(if is_brief { &brief_rows } else { &verdict.rows }));
         if !verdict.is_finding() {
             return lines;
         }
@@ -70,8 +106,8 @@ impl ScenarioResult {
         let output = &verdict.output[verdict.output.len().saturating_sub(OUTPUT_LINES_SHOWN)..];
         for (title, rows) in [
             ("Interleaving:", &verdict.interleaving[..]),
-            ("After the fault:", &verdict.after_fault),
-            ("Output:", output),
+            ("After the fault:", if is_brief { &[] } else { &verdict.after_fault }),
+            ("Output:", if is_brief { &[] } else { output }),
         ] {
             lines.extend((!rows.is_empty()).then(|| title.to_owned()).into_iter().chain(indented(rows)));
         }
@@ -88,10 +124,10 @@ impl ScenarioResult {
                 .as_ref()
                 .map_or_else(|| format!("Replay: {}", self.replay), |rule| format!("Reproduce: {rule}")),
         );
-        if self.scenario == Fault::Failover {
+        if self.scenario == Fault::Failover && !is_brief {
             lines.push(format!("           with the realism settings auroraFailures=true staleEndpointSeconds={STALE_ENDPOINT_SECONDS}"));
         }
-        lines.push(format!("Finding: {} {}", self.id, problem_name(verdict.problem)));
+        lines.push(self.finding());
         lines
     }
 }
@@ -129,6 +165,10 @@ pub(crate) struct Report<'a> {
     accepted: BTreeMap<String, BTreeSet<String>>,
     scenarios: Vec<ScenarioResult>,
     pub(crate) ignored_columns: BTreeSet<String>,
+    #[serde(flatten)]
+    pub(crate) server: Option<ServerSummary>,
+    #[serde(skip)]
+    pub(crate) secrets: Secrets,
     /// Why the test is incomplete.
     error: Option<String>,
 }
@@ -141,6 +181,8 @@ impl<'a> Report<'a> {
             accepted: BTreeMap::new(),
             scenarios: Vec::new(),
             ignored_columns: BTreeSet::new(),
+            server: None,
+            secrets: Secrets::default(),
             error,
         };
         // This finds a wrong path early, and replaces the result of an earlier test.
@@ -185,23 +227,31 @@ impl<'a> Report<'a> {
         name
     }
 
-    pub(crate) fn add(&mut self, mode: ClusterMode, label: &Label, verdict: Verdict, took: Duration) {
+    pub(crate) fn add(&mut self, mode: ClusterMode, label: &Label, mut verdict: Verdict, took: Duration) {
+        let lines = verdict.rows.iter_mut().chain(&mut verdict.output).chain([&mut verdict.message]);
+        lines.for_each(|line| *line = self.secrets.redact(line));
         let statements: Vec<String> = label.writes.iter().map(|write| write.text.clone()).collect();
         let short_name =
             if statements.is_empty() { "The whole program".to_owned() } else { describe(&label.writes) };
         let problems = self.accepted.get(&label.id).filter(|_| verdict.is_finding());
         let accepted = problems.is_some_and(|problems| problems.contains(&problem_name(verdict.problem)));
-        let is_allowed = self.options.allow_errors && verdict.problem == Some(Problem::UnhandledError);
-        let result = ScenarioResult {
+        let is_allowed =
+            self.options.allow_errors && verdict.outcome == Outcome::Error && verdict.problem.is_some();
+        let mut result = ScenarioResult {
             id: label.id.clone(),
             mode,
             scenario: label.fault,
             title: label.title.clone(),
-            transaction: self.start_transaction(mode, &short_name, &statements),
-            short_name,
+            request: label.request.clone(),
+            transaction: if label.request.is_some() {
+                short_name.clone()
+            } else {
+                self.start_transaction(mode, &short_name, &statements)
+            },
+            short_name: label.request.clone().unwrap_or(short_name),
             statements,
             statement: label.statement.clone(),
-            source: label.source.clone(),
+            source: label.source.clone().or(verdict.race.source.clone()),
             rule: label.rule.clone(),
             replay: replay_command(
                 std::env::args_os().map(|word| word.to_string_lossy().into_owned()),
@@ -212,12 +262,16 @@ impl<'a> Report<'a> {
             seconds: took.as_secs_f64(),
             verdict,
         };
+        if result.request.is_some() {
+            if self.scenarios.iter().any(|it| it.accepted && it.acceptance_key() == result.acceptance_key()) {
+                (result.accepted, result.is_failure) = (true, false);
+            }
+            return self.scenarios.push(result);
+        }
         let (mark, suffix) = match result.verdict.outcome {
-            Outcome::Passed => ("ok", ""),
-            Outcome::Failed => ("FAIL", ""),
-            Outcome::Error => ("ERROR", ""),
-            Outcome::CannotJudge => ("?", ": cannot judge"),
-            Outcome::NotExercised => ("--", ": not exercised"),
+            Outcome::CannotJudge => (result.mark(), ": cannot judge"),
+            Outcome::NotExercised => (result.mark(), ": not exercised"),
+            _ => (result.mark(), ""),
         };
         self.print(&format!("  {mark:<7}{}{}", label.title, if accepted { ": accepted" } else { suffix }));
         let mut details = result.details();
@@ -238,7 +292,7 @@ impl<'a> Report<'a> {
     }
 
     fn print_summary(&self) {
-        if !self.ignored_columns.is_empty() {
+        if !self.ignored_columns.is_empty() && self.server.is_none() {
             let names = Vec::from_iter(self.ignored_columns.iter().cloned()).join(", ");
             self.print(&format!("\nNot compared by value, because they may vary: {names}"));
         }
@@ -282,6 +336,13 @@ impl<'a> Report<'a> {
 
     /// Completes the report, and returns the result that sets the exit code.
     pub(crate) fn finish(mut self, result: Result<(), TestError>) -> Result<(), TestError> {
+        // A server's findings appear only here, so an interrupted test prints them too.
+        if let Some(server) =
+            self.server.as_mut().filter(|it| !self.scenarios.is_empty() || !it.untested.is_empty())
+        {
+            server.hot_rows.iter_mut().for_each(|row| row.key = self.secrets.redact(&row.key));
+            server.describe(&self.scenarios).iter().for_each(|line| self.print(line));
+        }
         let result = result.inspect(|()| self.print_summary()).and_then(|()| self.require_judgement());
         self.error = result.as_ref().err().map(|error| error_chain(error));
         if self.options.output == OutputFormat::Json {
@@ -294,22 +355,27 @@ impl<'a> Report<'a> {
         }
     }
 
+    /// Saves what a run has left, if `--keep` asks for it.
+    pub(crate) fn keep(&self, name: &str, run: &Run) -> Result<(), TestError> {
+        let Some(dir) = self.options.keep.as_ref().map(|dir| dir.join(name)) else { return Ok(()) };
+        let write = |file: &str, text: &str| std::fs::write(dir.join(file), self.secrets.redact(text));
+        std::fs::create_dir_all(&dir)
+            .and_then(|()| write("output.log", &String::from_utf8_lossy(&std::fs::read(run.output.path())?)))
+            .and_then(|()| {
+                write(
+                    "statements.log",
+                    &(explain::describe_steps(run, run.trace.steps.iter()).join("\n") + "\n"),
+                )
+            })
+            .and_then(|()| write("rows.log", &(run.changes.describe().join("\n") + "\n")))
+            .map_err(TestError::file("write to", &dir))
+    }
+
     fn write_junit(&self) -> Result<(), TestError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
         std::fs::write(path, junit::format(&self.scenarios, self.error.as_deref()))
             .map_err(TestError::file("write", path))
     }
-}
-
-/// Saves what a run has left, if `--keep` asks for it.
-pub(crate) fn keep(options: &TestOptions, name: &str, run: &Run) -> Result<(), TestError> {
-    let Some(dir) = options.keep.as_ref().map(|dir| dir.join(name)) else { return Ok(()) };
-    let write = |file: &str, lines: Vec<String>| std::fs::write(dir.join(file), lines.join("\n") + "\n");
-    std::fs::create_dir_all(&dir)
-        .and_then(|()| std::fs::copy(run.output.path(), dir.join("output.log")))
-        .and_then(|_| write("statements.log", explain::describe_steps(run, run.trace.steps.iter())))
-        .and_then(|()| write("rows.log", run.changes.describe()))
-        .map_err(TestError::file("write to", &dir))
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it. IDs and problems are ASCII, so

@@ -2,20 +2,29 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::fs::File;
 use std::ops::Deref;
+use std::path::Path;
+use std::process::{Command, Stdio};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crds::cluster::ClusterMode;
+use node_error_codes::ER_TABLE_DEF_CHANGED;
 use node_setup::sql::{SqlError, execute};
 use node_sql_types::faults::FaultRule;
 use node_sql_types::schema::TableName;
+use tempfile::NamedTempFile;
 
+use crate::activity::Polls;
 use crate::changes::Changes;
 use crate::data::{self, CheckResult, Data, DataRequest};
 use crate::execution::{self, Execution};
+use crate::http::{Request, Response};
 use crate::links::{READY_TIMEOUT, is_replica};
+use crate::process::Process;
 use crate::scheduler::{Order, Preemption};
+use crate::server::{Server, Start};
 use crate::trace::ProgramPoint;
 use crate::{Cluster, Interruption, Platform, SwitchoverStage, TestError, TestOptions};
 
@@ -25,6 +34,7 @@ const READ_RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(crate) enum Invocation {
     Command(Vec<OsString>),
     Shell(String),
+    Request(Arc<Request>),
     /// The application makes its own traffic.
     ExistingTraffic,
 }
@@ -40,6 +50,38 @@ pub(crate) enum Exit {
     Success,
     Failure(String),
     Timeout,
+    Response(Response),
+    /// The server's process has ended during the request.
+    ServerExit(String),
+}
+
+impl Exit {
+    pub(crate) fn response(&self) -> Option<&Response> {
+        if let Self::Response(response) = self { Some(response) } else { None }
+    }
+
+    pub(crate) fn is_success(&self) -> bool {
+        *self == Self::Success || self.response().is_some_and(|response| !response.is_failure())
+    }
+
+    /// Returns whether it has failed for another reason than a refusal.
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self, Self::Failure(_)) || self.response().is_some_and(Response::is_server_error)
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Success => "exited with 0".to_owned(),
+            Self::Failure(text) => text.clone(),
+            Self::Timeout => "did not finish".to_owned(),
+            Self::Response(response) => response.describe(),
+            Self::ServerExit(text) => format!("ended the server, which {text}"),
+        }
+    }
+
+    pub(crate) fn describe_with_hint(&self) -> String {
+        self.describe() + if *self == Self::Timeout { ". If that needs longer, raise --timeout" } else { "" }
+    }
 }
 
 #[derive(Clone)]
@@ -89,8 +131,15 @@ pub(crate) struct RunPlan<'a> {
     pub(crate) expected_commits: usize,
     /// Whether the program only prepares the data.
     pub(crate) is_script: bool,
-    /// Whether all of the programs' URLs lead to the first writer.
+    /// Whether all of the programs' URLs lead to the first writer, or a rival request runs on the held one's writer.
     pub(crate) has_one_writer: bool,
+    pub(crate) records_accesses: bool,
+    /// Set for requests.
+    pub(crate) start: Option<Start>,
+    /// How long the application must be silent to have finished, if that is known.
+    pub(crate) quiet_time: Option<Duration>,
+    /// If there are any, a request that fails instead is sent again, which gives [`Run::retry`].
+    pub(crate) usual_responses: Vec<Response>,
 }
 
 pub(crate) struct Run {
@@ -100,6 +149,8 @@ pub(crate) struct Run {
     pub(crate) checks: Vec<CheckResult>,
     /// Includes the start of the cluster.
     pub(crate) wall_time: Duration,
+    /// The failed request's second attempt. Its changes include those of the first.
+    pub(crate) retry: Option<Box<Run>>,
 }
 
 impl Deref for Run {
@@ -122,12 +173,49 @@ pub(crate) struct Runner<'a> {
     pub(crate) initial: OnceLock<Arc<Data>>,
     /// The databases that the program uses on a running cluster. Other applications may change the others.
     pub(crate) databases: OnceLock<BTreeSet<String>>,
+    pub(crate) server: Option<&'a Server<'a>>,
 }
 
 impl Runner<'_> {
+    /// Returns whether each run has its own cluster and its own application.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.platform.is_temporary() && self.server.is_none()
+    }
+
+    pub(crate) fn polls(&self) -> Polls {
+        self.server.and_then(|server| server.polls.get().cloned()).unwrap_or_default()
+    }
+
+    /// Returns `None` for a program that is no command.
+    pub(crate) fn spawn(
+        &self,
+        cluster: &dyn Cluster,
+        program: &Program,
+        has_one_writer: bool,
+        output: &NamedTempFile,
+    ) -> Result<Option<Process>, TestError> {
+        let words = match &program.invocation {
+            Invocation::Command(words) => words.clone(),
+            Invocation::Shell(script) => vec!["sh".into(), "-c".into(), script.into()],
+            Invocation::ExistingTraffic | Invocation::Request(_) => return Ok(None),
+        };
+        let mut command = Command::new(&words[0]);
+        command
+            .args(&words[1..])
+            .stdin(Stdio::null())
+            .envs(self.server.map(|server| ("SERVER_URL", server.url())));
+        cluster.endpoints().set_environment(
+            &mut command,
+            if has_one_writer { 0 } else { program.writer },
+            has_one_writer,
+        );
+        let child = cluster.spawn(command, File::options().append(true).open(output.path())?);
+        Ok(Some(Process(child.map_err(TestError::file("run", Path::new(&words[0])))?)))
+    }
+
     /// Returns whether every run starts from the same data.
     pub(crate) fn resets_data(&self) -> bool {
-        self.platform.is_temporary() || self.reset.is_some()
+        self.platform.is_temporary() || self.reset.is_some() || self.server.is_some()
     }
 
     pub(crate) fn has_command(&self) -> bool {
@@ -155,6 +243,9 @@ impl Runner<'_> {
     }
 
     pub(crate) fn run(&self, plan: &RunPlan<'_>) -> Result<Run, TestError> {
+        if let Some(server) = self.server {
+            return server.run(self, plan);
+        }
         let began = Instant::now();
         let cluster = self.platform.open()?;
         if let Some(script) = &self.reset {
@@ -185,7 +276,7 @@ impl Runner<'_> {
             execution.trace.commits().flat_map(|commit| commit.changed).filter(|_| self.has_command());
         let after = self.read_data(&*cluster, changed.cloned().collect())?;
         let changes = Changes::between(&before.tables, &after.tables, !self.resets_data(), started_at);
-        Ok(Run { execution, changes, before, checks: after.checks, wall_time: began.elapsed() })
+        Ok(Run { execution, changes, before, checks: after.checks, wall_time: began.elapsed(), retry: None })
     }
 
     /// Reads from any writer, and waits for a failover that is in progress.
@@ -219,7 +310,11 @@ impl Runner<'_> {
             match result {
                 Ok(Some(data)) => return Ok(data),
                 Ok(None) => self.interruption.pause(READ_RETRY_DELAY / 10)?,
-                Err(error) if error.is_transient() => {
+                // Another application's migration can change a table during the snapshot.
+                Err(error)
+                    if error.is_transient()
+                        || matches!(error, SqlError::Server { code: ER_TABLE_DEF_CHANGED, .. }) =>
+                {
                     failure = error;
                     self.interruption.pause(READ_RETRY_DELAY)?;
                 }

@@ -19,6 +19,8 @@ use crate::trace::{Commit, Position, ProgramPoint, Trace, TransactionKind, Write
 
 pub const STALE_ENDPOINT_SECONDS: i32 = 3;
 pub(crate) const REPLICA_LAG: Duration = Duration::from_secs(1);
+pub(crate) const REPLICA_LAG_RULE: &str =
+    "ALTER SYSTEM SIMULATE 100 PERCENT READ REPLICA FAILURE FOR INTERVAL 1 MINUTE";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -129,6 +131,7 @@ pub(crate) struct Label {
     pub(crate) source: Option<String>,
     /// The statement that reproduces the fault.
     pub(crate) rule: Option<String>,
+    pub(crate) request: Option<String>,
 }
 
 impl Label {
@@ -149,7 +152,13 @@ impl Label {
             statement: None,
             source: None,
             rule: None,
+            request: None,
         }
+    }
+
+    /// A rule would count the statements of other requests too, so only `--only` reproduces such a scenario.
+    pub(crate) fn for_request(self, name: &str) -> Self {
+        Self { request: Some(name.to_owned()), rule: None, ..self }
     }
 
     pub(crate) fn at(self, trace: &Trace, index: usize) -> Self {
@@ -160,17 +169,25 @@ impl Label {
 
 pub(crate) struct Scenario {
     pub(crate) label: Label,
+    /// The position in the first control run at which the fault is aimed.
+    pub(crate) step: usize,
     pub(crate) injection: Option<Injection<'static>>,
     pub(crate) evidence: Evidence,
     pub(crate) skip_reason: Option<&'static str>,
 }
 
-/// Returns the commits of each kind of transaction, starting with the most frequent kind.
-pub(crate) fn kinds(trace: &Trace) -> Vec<Vec<Commit<'_>>> {
+/// Returns the commits of each kind of transaction. The `tested` most frequent kinds come first, in order of likely
+/// harm: bookkeeping is frequent, and updates a single table.
+pub(crate) fn kinds(trace: &Trace, tested: usize) -> Vec<Vec<Commit<'_>>> {
     let mut kinds = BTreeMap::<TransactionKind, Vec<Commit<'_>>>::new();
     trace.commits().for_each(|commit| kinds.entry(kind_of(commit.writes)).or_default().push(commit));
     let mut kinds = Vec::from_iter(kinds.into_values());
     kinds.sort_by_key(|commits| (Reverse((commits.len(), commits[0].writes.len())), commits[0].index));
+    let tested = tested.min(kinds.len());
+    kinds[..tested].sort_by_key(|commits| {
+        let Commit { writes, changed, .. } = commits[0];
+        Reverse((changed.len(), writes.len(), writes.iter().any(|write| write.verb == Verb::Insert)))
+    });
     kinds
 }
 
@@ -198,6 +215,7 @@ pub(crate) fn name_statement(statement: &TracedStatement) -> String {
 struct Planner<'a> {
     runner: &'a Runner<'a>,
     control: &'a Run,
+    scope: &'a str,
     owners: BTreeMap<usize, usize>,
     scenarios: Vec<Scenario>,
 }
@@ -210,10 +228,10 @@ struct Target<'a> {
     skip_reason: Option<&'static str>,
 }
 
-/// `evidence` has an entry for each of the [`kinds`] that is tested.
-pub(crate) fn plan(runner: &Runner<'_>, control: &Run, evidence: &[Evidence]) -> Vec<Scenario> {
-    let (trace, kinds) = (&control.trace, kinds(&control.trace));
-    let mut planner = Planner { runner, control, owners: owners(trace), scenarios: Vec::new() };
+/// `evidence` has an entry for each of the [`kinds`] that is tested. `scope` makes the IDs of different requests differ.
+pub(crate) fn plan(runner: &Runner<'_>, control: &Run, evidence: &[Evidence], scope: &str) -> Vec<Scenario> {
+    let (trace, kinds) = (&control.trace, kinds(&control.trace, runner.options.max_transactions));
+    let mut planner = Planner { runner, control, scope, owners: owners(trace), scenarios: Vec::new() };
     let main_rank = evidence.iter().position(|evidence| *evidence != Evidence::Nothing).unwrap_or(0);
     let read_on_replica = trace.replica_reads().next().map(|(_, commit)| kind_of(commit.writes));
     let lag_rank = kinds.iter().position(|commits| Some(kind_of(commits[0].writes)) == read_on_replica);
@@ -321,7 +339,9 @@ impl Planner<'_> {
             Fault::Restart => (last_write, None),
             Fault::BlueGreen => {
                 let reason = "A switchover is not supported on a running cluster. Use `playground test` without --url.";
-                (last_write, (!self.runner.platform.is_temporary()).then_some(reason))
+                let reason =
+                    if self.runner.server.is_some() { "A server's test has no switchover." } else { reason };
+                (last_write, (!self.runner.is_temporary()).then_some(reason))
             }
             Fault::Failover | Fault::WriterLoss if self.control.instances.len() < 2 => {
                 (commit, Some("The cluster has only one instance."))
@@ -345,15 +365,14 @@ impl Planner<'_> {
             ProgramPoint { writes: kind_of(writes).into_iter().collect(), point: Position::BeforeCommit }
                 .identity();
         let identity = if fault.is_per_transaction() {
-            format!("{kind}\n{}\n{which}", place.identity())
+            format!("{}{kind}\n{}\n{which}", self.scope, place.identity())
         } else {
             String::new()
         };
         let mut label = Label::new(fault, mode, &identity, writes, &format!("{detail}{which}"));
         let rule = fault.rule(&place).filter(|_| skip_reason.is_none());
         if fault == Fault::ReplicaLag {
-            let text = "ALTER SYSTEM SIMULATE 100 PERCENT READ REPLICA FAILURE FOR INTERVAL 1 MINUTE";
-            label.rule = skip_reason.is_none().then(|| text.to_owned());
+            label.rule = skip_reason.is_none().then(|| REPLICA_LAG_RULE.to_owned());
         } else {
             label = label.at(trace, index);
             label.rule =
@@ -368,6 +387,12 @@ impl Planner<'_> {
         };
         let ordinal = if self.runner.has_command() { trace.ordinal(index) } else { 0 };
         let injection = action.map(|action| Injection { place, ordinal, action });
-        self.scenarios.push(Scenario { label, injection, evidence: target.evidence, skip_reason });
+        self.scenarios.push(Scenario {
+            label,
+            step: index,
+            injection,
+            evidence: target.evidence,
+            skip_reason,
+        });
     }
 }

@@ -9,23 +9,22 @@ use std::time::{Duration, Instant};
 use node_locks::RwLock;
 
 use crate::baseline::Baseline;
+use crate::faults::test_scenario;
 use crate::races::{self, Rivalry};
-use crate::report::{self, OUT_OF_TIME, Report, print_notice};
+use crate::report::{OUT_OF_TIME, Report, print_notice};
 use crate::runner::{Action, Injection, Invocation, Program, Run, RunPlan, Runner};
-use crate::scenarios::{self, Evidence, Fault, Label, REPLICA_LAG, Scenario};
+use crate::scenarios::{self, Evidence, Fault, Label, Scenario};
 use crate::trace::{Commit, Position, ProgramPoint, Writes};
-use crate::verdict::{Judge, NO_EVIDENCE, Outcome, Problem, Verdict};
-use crate::{Cluster, Interruption, Platform, TestError, TestOptions};
+use crate::verdict::{Outcome, Problem, Verdict};
+use crate::{Cluster, Interruption, Platform, RunningClusterOptions, TestError, TestOptions, server};
 
 /// Without `--jobs`, scenarios run in parallel if they would take longer than this.
 const SERIAL_TIME_MAX: Duration = Duration::from_secs(120);
-/// Long enough to change a duration in seconds, and short enough for most clients' timeouts.
-const DELAY: Duration = Duration::from_millis(1_200);
 const JOBS_MAX: usize = 8;
 
 pub struct Test<'a> {
     options: &'a TestOptions,
-    report: Report<'a>,
+    pub(crate) report: Report<'a>,
     interruption: Interruption,
     began: Instant,
     /// How long a run without faults may take.
@@ -35,10 +34,12 @@ pub struct Test<'a> {
     /// Only this user's sessions are tested.
     pub traced_user: Option<String>,
     /// The shell command that restores a running cluster's data.
-    pub reset: Option<String>,
+    reset: Option<String>,
+    /// The databases of a running cluster that a server's test may reset.
+    pub(crate) reset_databases: Vec<String>,
 }
 
-type Tested = Result<(Verdict, Option<Run>), TestError>;
+pub(crate) type Tested = Result<(Verdict, Option<Run>), TestError>;
 
 impl<'a> Test<'a> {
     /// Calls `work`, which passes each platform to [`Self::run_on`], and completes the report.
@@ -57,9 +58,14 @@ impl<'a> Test<'a> {
             jobs: None,
             traced_user: None,
             reset: None,
+            reset_databases: Vec::new(),
         };
         let result = test.report.read_accepted().and_then(|()| work(&mut test));
         test.report.finish(result)
+    }
+
+    pub fn allow_resets(&mut self, options: &RunningClusterOptions) {
+        (self.reset, self.reset_databases) = (options.reset.clone(), options.reset_databases.clone());
     }
 
     pub fn interruption(&self) -> Interruption {
@@ -91,11 +97,18 @@ impl<'a> Test<'a> {
             reset,
             initial: OnceLock::new(),
             databases: OnceLock::new(),
+            server: None,
         }
     }
 
     pub fn run_on(&mut self, platform: &dyn Platform) -> Result<(), TestError> {
         let (options, interruption) = (self.options, self.interruption());
+        if options.has_server() {
+            // With --mode both, each mode has the whole time.
+            self.began = if self.report.server.is_some() { Instant::now() } else { self.began };
+            let runner = self.runner(platform, &interruption);
+            return server::test(self, runner);
+        }
         if !options.rivals.is_empty() && !options.selects(Fault::Race) {
             return Err(TestError::Untestable(
                 "--race has no effect unless --scenarios includes `race`".into(),
@@ -117,33 +130,49 @@ impl<'a> Test<'a> {
             "Watching the traffic without faults."
         });
         let mut baseline = Baseline::of_program(&runner, &program)?;
-        report::keep(options, &format!("control-{}", platform.mode().argument()), baseline.first())?;
+        self.report.keep(&format!("control-{}", platform.mode().argument()), baseline.first())?;
         if self.report_unavoidable_race(&runner, &baseline)? {
             return Ok(());
         }
         let evidence = find_evidence(&runner, &baseline)?;
-        let mut scenarios = scenarios::plan(&runner, baseline.first(), &evidence);
+        let mut scenarios = scenarios::plan(&runner, baseline.first(), &evidence, "");
         scenarios.retain(|scenario| self.is_selected(&scenario.label));
-        self.test_faults(&runner, &mut baseline, &scenarios)?;
+        let (reads, others): (Vec<_>, Vec<_>) =
+            scenarios.into_iter().partition(|it| it.label.fault == Fault::LostRead);
+        let (count, jobs) =
+            (reads.len() + others.len(), self.choose_jobs(&runner, &baseline, reads.len() + others.len()));
+        if count > 0 {
+            let parallel = if jobs > 1 { format!(", {jobs} at a time") } else { String::new() };
+            print_notice(&format!(
+                "Running {count} fault scenario{}{parallel}.",
+                if count == 1 { "" } else { "s" }
+            ));
+        }
+        self.test_faults(&runner, &mut baseline, &others, jobs)?;
         if options.selects(Fault::Race) {
             self.test_threads(&runner, &mut baseline)?;
             options.rivals.iter().try_for_each(|script| self.test_rival(&runner, &program, script))?;
         } else if baseline.is_concurrent {
             print_notice("\nThe command has threads. To test their races, add `race` to --scenarios.");
         }
+        self.test_faults(&runner, &mut baseline, &reads, jobs)?;
         self.report.ignored_columns.extend(baseline.expected.uncompared_columns());
         Ok(())
     }
 
-    fn is_selected(&self, label: &Label) -> bool {
+    pub(crate) fn is_selected(&self, label: &Label) -> bool {
         self.options.only.is_empty() || self.options.only.contains(&label.id)
     }
 
-    fn deadline(&self) -> Option<Instant> {
-        self.options.time_limit.map(|seconds| self.began + Duration::from_secs(seconds.into()))
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.options.time_limit().map(|limit| self.began + limit)
     }
 
-    fn record(
+    pub(crate) fn is_out_of_time(&self) -> bool {
+        self.deadline().is_some_and(|deadline| Instant::now() >= deadline)
+    }
+
+    pub(crate) fn record(
         &mut self,
         runner: &Runner<'_>,
         label: &Label,
@@ -151,7 +180,7 @@ impl<'a> Test<'a> {
     ) -> Result<(), TestError> {
         let (verdict, run) = result?;
         if let Some(run) = run.filter(|_| verdict.outcome != Outcome::Passed) {
-            report::keep(self.options, &label.id, &run)?;
+            self.report.keep(&label.id, &run)?;
         }
         self.report.add(runner.platform.mode(), label, verdict, took);
         Ok(())
@@ -214,13 +243,9 @@ impl<'a> Test<'a> {
         runner: &Runner<'_>,
         baseline: &mut Baseline<'_>,
         scenarios: &[Scenario],
+        jobs: usize,
     ) -> Result<(), TestError> {
-        let (jobs, deadline) = (self.choose_jobs(runner, baseline, scenarios.len()), self.deadline());
-        if !scenarios.is_empty() {
-            let parallel = if jobs > 1 { format!(", {jobs} at a time") } else { String::new() };
-            let plural = if scenarios.len() == 1 { "" } else { "s" };
-            print_notice(&format!("Running {} fault scenario{plural}{parallel}.", scenarios.len()));
-        }
+        let deadline = self.deadline();
         let (baseline, next, (sender, results)) = (RwLock::new(baseline), AtomicUsize::new(0), channel());
         std::thread::scope(|scope| {
             for _ in 0..jobs {
@@ -283,7 +308,7 @@ impl<'a> Test<'a> {
 
     fn test_rival(&mut self, runner: &Runner<'_>, program: &Program, script: &str) -> Result<(), TestError> {
         let rival = Program { invocation: Invocation::Shell(script.to_owned()), writer: 1 };
-        if self.deadline().is_some_and(|deadline| Instant::now() >= deadline) {
+        if self.is_out_of_time() {
             let label = Label::new(
                 Fault::Race,
                 runner.platform.mode(),
@@ -309,7 +334,7 @@ impl<'a> Test<'a> {
     }
 }
 
-fn timed(deadline: Option<Instant>, test: impl FnOnce() -> Tested) -> (Tested, Duration) {
+pub(crate) fn timed(deadline: Option<Instant>, test: impl FnOnce() -> Tested) -> (Tested, Duration) {
     let began = Instant::now();
     let is_late = deadline.is_some_and(|deadline| began >= deadline);
     (
@@ -341,90 +366,9 @@ fn find_evidence(runner: &Runner<'_>, baseline: &Baseline<'_>) -> Result<Vec<Evi
             _ => Evidence::Data,
         })
     };
-    scenarios::kinds(trace).iter().take(runner.options.max_transactions).map(find).collect()
-}
-
-fn test_scenario(runner: &Runner<'_>, baseline: &RwLock<&mut Baseline<'_>>, scenario: &Scenario) -> Tested {
-    if let Some(reason) = scenario.skip_reason {
-        return Ok((Verdict::new(Outcome::NotExercised, reason), None));
-    }
-    let (fault, known) = (scenario.label.fault, baseline.read());
-    // Such a transaction of a test suite is part of its set-up, and need not survive a fault.
-    if scenario.evidence == Evidence::Nothing && !known.expected.shows_changes() && fault.is_per_transaction()
-    {
-        return Ok((Verdict::new(Outcome::CannotJudge, NO_EVIDENCE), None));
-    }
-    let replica_lag = if fault == Fault::ReplicaLag { REPLICA_LAG } else { Duration::ZERO };
-    // A correct program may wait for the replica after every commit.
-    let delay = replica_lag.mul_f64(known.first().trace.commits().count() as f64)
-        + if fault == Fault::Failover { runner.platform.failover_delay() } else { Duration::ZERO };
-    let recovery_timeout = runner.options.recovery_timeout() + delay;
-    let (control, timeout) = (known.plan.clone(), 3 * known.first().duration + recovery_timeout);
-    let expected_commits = known.fewest_commits();
-    drop(known);
-    let (injection, order) = (scenario.injection.clone(), control.order.filter(|_| runner.has_command()));
-    let plan = RunPlan {
-        injection,
-        order,
-        replica_lag,
-        timeout,
-        recovery_timeout,
-        expected_commits,
-        retries: runner.retries(),
-        ..control.clone()
-    };
-    let run = runner.run(&plan)?;
-    if !runner.platform.is_temporary() && !fault.is_per_transaction() && runner.has_command() {
-        // The application's first request after such a fault may still meet a dead connection.
-        runner.run(&control)?;
-    }
-    Ok((confirm(runner, baseline, scenario, &run)?, Some(run)))
-}
-
-/// Judges a run. Before it reports wrong data, it looks for a run without a fault that has the same data.
-fn confirm(
-    runner: &Runner<'_>,
-    baseline: &RwLock<&mut Baseline<'_>>,
-    scenario: &Scenario,
-    run: &Run,
-) -> Result<Verdict, TestError> {
-    let judge =
-        |baseline: &Baseline<'_>, expected: &_| Judge { runner, baseline, expected, run }.scenario(scenario);
-    let (known, verdict) = loop {
-        let known = baseline.read();
-        let (verdict, controls) = (judge(&known, &known.expected), known.runs.len());
-        if !verdict.depends_on_baseline {
-            return Ok(verdict);
-        } else if known.is_complete() {
-            break (known, verdict);
-        }
-        drop(known);
-        let mut known = baseline.write();
-        if known.runs.len() == controls {
-            known.add_control()?;
-        }
-    };
-    if known.plan.order.is_some() && runner.has_command() {
-        return Ok(judge(&known, &races::expect_reordered(runner, &known, run, true)?));
-    }
-    let was_slow =
-        run.duration > known.runs[1].duration + DELAY / 2 && verdict.problem == Some(Problem::WrongData);
-    let Some(injection) = scenario.injection.clone().filter(|_| was_slow) else { return Ok(verdict) };
-    let injection = Some(Injection { action: Action::Delay(DELAY), ..injection });
-    let delayed = runner.run(&RunPlan { injection, ..known.plan.clone() })?;
-    if !delayed.has_succeeded()
-        || delayed.is_fault_abandoned()
-        || judge(&known, &known.learn_with(&[delayed])).is_finding()
-    {
-        return Ok(verdict);
-    }
-    let text =
-        format!("{} A mere delay changes this too. If it is a duration, pass --ignore.", verdict.message);
-    Ok(Verdict {
-        outcome: Outcome::CannotJudge,
-        problem: None,
-        judged: false,
-        message: text.replace("Wrong data: ", ""),
-        ..verdict
-    })
+    scenarios::kinds(trace, runner.options.max_transactions)
+        .iter()
+        .take(runner.options.max_transactions)
+        .map(find)
+        .collect()
 }

@@ -176,6 +176,18 @@ impl Trace {
         })
     }
 
+    /// Includes the tables of triggers and cascades if the trace has accesses, and those of rolled-back writes.
+    pub(crate) fn written_tables(&self) -> BTreeSet<TableName> {
+        let tables = |step: &Step| match &step.event {
+            TraceEvent::Accessed(all) => {
+                all.iter().filter(|it| it.is_write).map(|it| it.table.clone()).collect()
+            }
+            TraceEvent::Statement { statement, .. } if statement.verb.is_write() => statement.tables.clone(),
+            _ => Vec::new(),
+        };
+        self.steps.iter().flat_map(tables).collect()
+    }
+
     pub(crate) fn commit_counts(&self) -> BTreeMap<TransactionKind, usize> {
         let mut counts = BTreeMap::new();
         self.commits().for_each(|commit| *counts.entry(kind_of(commit.writes)).or_default() += 1);

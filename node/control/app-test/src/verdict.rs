@@ -39,6 +39,8 @@ pub(crate) enum Outcome {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Problem {
     AppliedTwice,
+    AppliedTwiceOnRetry,
+    FailedButApplied,
     SilentlyLost,
     WrongData,
     HalfApplied,
@@ -74,6 +76,22 @@ pub(crate) struct Verdict {
     /// Whether another control run could clear the program.
     #[serde(skip)]
     pub(crate) depends_on_baseline: bool,
+    /// The tables that differ.
+    #[serde(skip)]
+    pub(crate) tables: BTreeSet<String>,
+    #[serde(skip)]
+    pub(crate) race: RaceDetails,
+}
+
+/// What a race's verdict adds for the report.
+#[derive(Default)]
+pub(crate) struct RaceDetails {
+    /// The unprotected statement, and where the program issues it.
+    pub(crate) cause: Option<String>,
+    pub(crate) source: Option<String>,
+    pub(crate) has_impossible_responses: bool,
+    /// Whether the writers have conflicted.
+    pub(crate) has_conflict: bool,
 }
 
 impl Verdict {
@@ -91,6 +109,8 @@ impl Verdict {
             fix: None,
             output: Vec::new(),
             depends_on_baseline: false,
+            tables: BTreeSet::new(),
+            race: RaceDetails::default(),
         }
     }
 
@@ -100,7 +120,9 @@ impl Verdict {
 
     pub(crate) fn wrong_data(problem: Problem, label: &str, comparison: &Comparison) -> Self {
         let shown = &comparison.differences[..comparison.differences.len().min(DIFFERENCES_SHOWN_MAX)];
-        let verdict = Self::failed(problem, format!("{label}: {}.", shown.join(", and ")));
+        // A request's label already has a colon, before its response.
+        let separator = if label.contains(':') { ", but" } else { ":" };
+        let verdict = Self::failed(problem, format!("{label}{separator} {}.", shown.join(", and ")));
         Self { depends_on_baseline: true, ..verdict.with_rows(comparison) }
     }
 
@@ -140,7 +162,8 @@ impl Verdict {
     }
 
     pub(crate) fn with_rows(self, comparison: &Comparison) -> Self {
-        Self { rows: comparison.rows.iter().take(ROWS_SHOWN_MAX).cloned().collect(), ..self }
+        let tables = comparison.groups.iter().map(|(name, ..)| name.table.clone()).collect();
+        Self { rows: comparison.rows.iter().take(ROWS_SHOWN_MAX).cloned().collect(), tables, ..self }
     }
 
     pub(crate) fn is_finding(&self) -> bool {
@@ -172,10 +195,16 @@ impl Judge<'_> {
         };
         let Some(writes) = hit else {
             let outcome = if run.has_succeeded() { Outcome::NotExercised } else { Outcome::Error };
-            let message = format!("The fault reached no statement, and the command {}.", run.describe_exit());
+            let message = format!("The fault reached no statement, and {}.", self.describe_exit());
+            if self.baseline.is_of_requests() {
+                return Verdict::new(Outcome::NotExercised, message);
+            }
             return Verdict { output: run.last_output(), ..Verdict::new(outcome, message) };
         };
-        let mut verdict = self.after_fault(scenario, &writes);
+        let mut verdict = match self.baseline.is_of_requests() && fault.is_per_transaction() {
+            true => self.request(scenario),
+            false => self.after_fault(scenario, &writes),
+        };
         if verdict.outcome != Outcome::Passed {
             (verdict.output, verdict.after_fault) = (run.last_output(), explain::after_fault(run));
         }
@@ -185,12 +214,19 @@ impl Judge<'_> {
         verdict
     }
 
+    fn describe_exit(&self) -> String {
+        let subject = if self.baseline.is_of_requests() { "request" } else { "command" };
+        format!("the {subject} {}", self.run.describe_exit())
+    }
+
     fn after_fault(&self, scenario: &Scenario, writes: &Writes) -> Verdict {
         let (run, fault) = (self.run, scenario.label.fault);
         let tables = Vec::from_iter(scenario.label.writes.iter().flat_map(|write| &write.tables));
         let comparison = self.expected.compare(&run.changes, Some(&tables));
         let wrong_data = match run.has_succeeded() {
             true => self.wrong_data(fault, &scenario.label.writes, &comparison),
+            // The faults at a request's commits judge what its failures leave.
+            false if self.baseline.is_of_requests() => None,
             false => self.half_applied(&comparison),
         };
         let wrong_data =
@@ -198,7 +234,12 @@ impl Judge<'_> {
         let problem = self
             .missing_timeout(fault)
             .or_else(|| self.partial_transaction(fault, writes).map(|verdict| verdict.with_rows(&comparison)))
-            .or_else(|| self.old_writer(fault, wrong_data.is_none() && run.has_succeeded()))
+            .or_else(|| {
+                self.old_writer(
+                    fault,
+                    (wrong_data.is_none() || self.baseline.is_of_requests()) && run.has_succeeded(),
+                )
+            })
             .or(wrong_data)
             .or_else(|| self.no_recovery(fault));
         match problem {
@@ -264,7 +305,7 @@ impl Judge<'_> {
 
     fn missing_timeout(&self, fault: Fault) -> Option<Verdict> {
         // On a running cluster, the application's connection outlives the command.
-        let has_exited = !self.run.has_timed_out() && self.runner.platform.is_temporary();
+        let has_exited = !self.run.has_timed_out() && self.runner.is_temporary();
         let text = format!(
             "No timeout: after {} s, the program had neither closed the connection nor cancelled the statement.",
             self.runner.options.recovery_timeout().as_secs()
@@ -397,10 +438,11 @@ impl Judge<'_> {
         let (run, seconds) = (self.run, self.runner.options.recovery_timeout().as_secs());
         let state = match self.runner.has_command() {
             true if run.has_succeeded() => return None,
-            true => format!("the command {}", run.describe_exit()),
+            true => self.describe_exit(),
             false => format!("the application committed nothing for {seconds} s"),
         };
         let is_stuck = run.has_timed_out()
+            || self.baseline.is_of_requests()
             || !self.runner.has_command()
                 && run.trace.fault.is_some()
                 && run.trace.commits_after_fault().next().is_none();

@@ -28,7 +28,8 @@ pub(crate) fn run(
     }
     Test::conduct(&args.options, Duration::from_secs(args.timeout.into()), |test| {
         if !args.urls.is_empty() {
-            (test.traced_user, test.reset) = (args.fixture.user.clone(), args.running.reset.clone());
+            test.traced_user.clone_from(&args.fixture.user);
+            test.allow_resets(&args.running);
             return test.run_on(&RunningCluster::from_urls(&args.urls)?);
         }
         test.jobs = args.jobs()?;

@@ -14,6 +14,7 @@ const ROWS_SHOWN_MAX: usize = 3;
 /// Words in the names of tables and columns that a correct retry may change. No experiment can tell a second attempt
 /// from a second payment, so such a name leaves the difference undecided.
 const LOG_WORDS: [&str; 8] = ["attempt", "attempts", "audit", "errors", "log", "logs", "session", "sessions"];
+const QUEUE_WORDS: [&str; 7] = ["job", "jobs", "queue", "queues", "outbox", "task", "tasks"];
 const RETRY_WORDS: [&str; 6] = ["attempt", "attempts", "retry", "retries", "tries", "version"];
 
 #[derive(Default)]
@@ -29,6 +30,17 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
+    /// Returns a table with additional rows whose name suggests queued work.
+    pub(crate) fn longer_queue(&self) -> Option<&TableName> {
+        let mut longer =
+            self.groups.iter().filter(|(_, change, added)| *change == Change::Inserted && *added > 0);
+        longer.find(|(name, ..)| has_word(&name.table, &QUEUE_WORDS)).map(|(name, ..)| name)
+    }
+
+    pub(crate) fn has_missing_rows(&self) -> bool {
+        self.groups.iter().any(|(.., added)| *added < 0)
+    }
+
     pub(crate) fn has_extra_rows(&self) -> bool {
         self.groups.iter().any(|(_, change, added)| *change == Change::Inserted && *added > 0)
     }
@@ -244,6 +256,8 @@ impl Expected {
             );
             total.differences.extend(total.groups.iter().all(|(other, ..)| other != table).then_some(text));
         }
+        // Missing or additional rows are the cause of many other differences.
+        total.differences.sort_by_key(|text| !text.contains(" rows instead of "));
         let is_new = |name: &&TableName| {
             !self.known_tables.contains(name) && !self.ignored.iter().any(|it| is_named(it, name, None))
         };

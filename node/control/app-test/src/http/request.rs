@@ -1,0 +1,113 @@
+//! A recorded request, and the name by which a report calls it.
+
+use bytes::Bytes;
+use hyper::header::CONTENT_TYPE;
+use hyper::http::request::Parts;
+use serde_json::Value;
+
+/// The parameters with which one path serves several operations.
+const OPERATION_PARAMETERS: [&str; 6] = ["action", "operationName", "method", "_method", "op", "cmd"];
+/// A longer segment of a path is taken for a token.
+const SEGMENT_MAX: usize = 24;
+
+/// It has no `Debug`, because it contains credentials.
+pub(crate) struct Request {
+    pub(super) head: Parts,
+    pub(super) body: Bytes,
+}
+
+fn is_identifier(text: &str) -> bool {
+    !text.is_empty()
+        && text.len() <= 2 * SEGMENT_MAX
+        && text.chars().all(|it| it.is_ascii_alphabetic() || "_-.".contains(it))
+}
+
+/// Replaces the segments that may be IDs or tokens.
+pub(super) fn path_pattern(path: &str) -> String {
+    let mask = |segment: &str| {
+        let (stem, extension) = segment.rsplit_once('.').unwrap_or((segment, ""));
+        let is_version = stem.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
+        match (stem.contains(|it: char| it.is_ascii_digit()) || stem.len() > SEGMENT_MAX) && !is_version {
+            true if extension.len() <= 4 && is_identifier(extension) => format!("{{id}}.{extension}"),
+            true => "{id}".to_owned(),
+            false if extension.len() > SEGMENT_MAX => "{id}".to_owned(),
+            false => segment.to_owned(),
+        }
+    };
+    Vec::from_iter(path.split('/').map(mask)).join("/")
+}
+
+/// Returns the first field of a GraphQL operation.
+fn graphql_field(query: &str) -> Option<&str> {
+    query.split_once('{')?.1.trim_start().split(|it: char| !it.is_alphanumeric() && it != '_').next()
+}
+
+impl Request {
+    /// Returns whether HTTP defines the method as read-only.
+    pub(crate) fn is_safe(&self) -> bool {
+        self.head.method.is_safe()
+    }
+
+    /// Returns whether HTTP lets a repeated request succeed without a further effect.
+    pub(crate) fn is_idempotent_write(&self) -> bool {
+        self.head.method.is_idempotent() && !self.is_safe()
+    }
+
+    /// Returns the parameters of the query, of a form, or at the top of a JSON document.
+    pub(super) fn parameters(&self) -> Vec<(String, String)> {
+        let mut all = Vec::from_iter(
+            form_urlencoded::parse(self.head.uri.query().unwrap_or("").as_bytes()).into_owned(),
+        );
+        let content_type = self.head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        if let Ok(Value::Object(fields)) = serde_json::from_slice(&self.body) {
+            all.extend(
+                fields.into_iter().filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))),
+            );
+        } else if content_type.is_some_and(|text| text.contains("x-www-form-urlencoded")) {
+            all.extend(form_urlencoded::parse(&self.body).into_owned());
+        }
+        all
+    }
+
+    /// Returns a name such as `POST /orders/{id}/pay`, which has no credentials and is the same in every run.
+    pub(crate) fn name(&self) -> String {
+        let parameters = self.parameters();
+        let value =
+            |key: &str| parameters.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str());
+        let operations =
+            OPERATION_PARAMETERS.into_iter().filter_map(value).chain(value("query").and_then(graphql_field));
+        let operation = operations.into_iter().find(|text| is_identifier(text));
+        let suffix = operation.map(|text| format!(" ({text})")).unwrap_or_default();
+        format!("{} {}{suffix}", self.head.method, path_pattern(self.head.uri.path()))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of(method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> Self {
+        let builder = hyper::Request::builder().method(method).uri(target);
+        let builder = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+        Self { head: builder.body(()).unwrap().into_parts().0, body: body.to_owned().into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_has_the_operation_but_no_id_and_no_token() {
+        let form = [("content-type", "application/x-www-form-urlencoded")];
+        for (target, body, expected) in [
+            ("/api/v1/issues/12.json?key=secret", "", "POST /api/v1/issues/{id}.json"),
+            ("/reset/AbCdEfGhIjKlMnOpQrStUvWxYzAb", "", "POST /reset/{id}"),
+            ("/users/7c9e6679-7425/roles", "", "POST /users/{id}/roles"),
+            ("/api.php", "token=abc&action=edit", "POST /api.php (edit)"),
+            (
+                "/graphql",
+                r#"{"query": "mutation($a: ID) { addItem(id: $a) { id } }"}"#,
+                "POST /graphql (addItem)",
+            ),
+        ] {
+            assert_eq!(Request::of("POST", target, &form, body).name(), expected);
+        }
+    }
+}

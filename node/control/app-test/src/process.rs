@@ -1,0 +1,45 @@
+//! The processes of programs and servers.
+
+use std::io::{Read, Seek, SeekFrom};
+use std::process::Child;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use tempfile::NamedTempFile;
+
+use crate::TestError;
+use crate::runner::Exit;
+
+const OUTPUT_LINES: usize = 20;
+const OUTPUT_BYTES_MAX: u64 = 64 * 1024;
+
+/// Dropping it kills its process group.
+pub(crate) struct Process(pub(crate) Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        _ = self.0.wait();
+    }
+}
+
+impl Process {
+    pub(crate) fn exit(&mut self) -> Result<Option<Exit>, TestError> {
+        Ok(self.0.try_wait()?.map(|status| match status.code() {
+            Some(0) => Exit::Success,
+            Some(code) => Exit::Failure(format!("exited with {code}")),
+            None => Exit::Failure(format!("ended with {status}")),
+        }))
+    }
+}
+
+pub(crate) fn last_lines(output: &NamedTempFile) -> Vec<String> {
+    let mut bytes = Vec::new();
+    // Missing output changes no verdict.
+    _ = output.reopen().and_then(|mut file| {
+        file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
+        file.read_to_end(&mut bytes)
+    });
+    let text = String::from_utf8_lossy(&bytes);
+    let lines: Vec<&str> = text.lines().collect();
+    lines[lines.len().saturating_sub(OUTPUT_LINES)..].iter().map(|line| (*line).to_owned()).collect()
+}
