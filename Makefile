@@ -274,6 +274,10 @@ bugs-test: suite-tools ## Check that `playground test` finds the bugs of e2e/bug
 	@$(stage) $@ 2300 $(TARGET)/buggy/bin/python -u e2e/buggy/check_verdicts.py $(TARGET) $(ONLY)
 	@$(if $(ONLY),,$(MAKE) bugs-tutorial-test)
 
+journeys-test: suite-tools ## Check the findings of `playground test` on four real servers; ONLY=names selects them, REPEATS=N repeats each
+	@BOREALIS_NODE=$(abspath $(TARGET))/$(or $(PROFILE),debug)/borealis-node \
+	  $(stage) $@ 7200 python3 compat/journeys/check.py $(or $(REPEATS),1) $(ONLY)
+
 bugs-tutorial-test: suite-tools
 	@$(stage) $@ 600 e2e/docs.sh docs/tutorials/finding-bugs.md
 

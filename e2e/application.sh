@@ -195,6 +195,21 @@ verdicts_of_command() {
   application_sql shop-cluster 'CREATE TABLE visits (n INT)' \
     && application_check=TRUE verdicts_are shop 1 applied-twice --scenarios lost-commit,lost-reply -- sh -c "$script"
 }
+# Tests a variant's HTTP API through the recording proxy.
+verdicts_of_server() { # VARIANT EXIT_CODE PROBLEMS
+  local tunnel result
+  k set env "deployment/$1" ORDERS_FROM=http >/dev/null && k rollout status "deployment/$1" --timeout=120s \
+    && application_wait_for_lines "$1" 0 'serves HTTP' || return 1
+  kubectl -n "$namespace" port-forward "deployment/$1" :8000 >"$work/tunnel.txt" 2>&1 &
+  tunnel=$!
+  tunnel_address() { grep -m 1 -o '127.0.0.1:[0-9]*' "$work/tunnel.txt"; }
+  wait_until 30 "the tunnel is open" tunnel_address \
+    && verdicts_are orders "$2" "$3" --server "http://$(tunnel_address)" --reset-database app --ignore health_checks \
+      --recovery-timeout 10 -- "$application_directory/test_api.sh"
+  result=$?
+  kill "$tunnel"
+  return "$result"
+}
 verdicts_job_passes() {
   sed "s|localhost/borealis:dev|$image|" "$application_directory/test-job.yaml" | k apply -f - >/dev/null || return 1
   has_ended() { [ -n "$(k get job order-service-test -o jsonpath='{.status.succeeded}{.status.failed}')" ]; }
@@ -216,11 +231,13 @@ verdicts() {
   expect "orders: the naive variant fails" verdicts_are orders 1 'missing-timeout no-other-writer' \
     --scenarios lost-reply,writer-loss,hang --recovery-timeout 10
   expect "orders: a killed test leaves no fault" verdicts_leave_no_fault
+  expect "orders: the naive variant's API fails" verdicts_of_server naive 1 'missing-timeout no-other-writer'
   application_delete
   expect "orders: the correct variant runs" application_deploy correct orders 'orders on orders-0 orders-1 orders-2,'
   expect "orders: the correct variant passes" verdicts_are orders 0 ''
   expect "orders: the correct variant passes in a Job" verdicts_job_passes
   expect "orders: the correct variant has lost no order" application_verify correct
+  expect "orders: the correct variant's API passes" verdicts_of_server correct 0 ''
   application_delete
   expect "orders: deletion leaves only the volumes" delete_cluster orders
   expect "shop is Ready" application_create_cluster single-master shop || return

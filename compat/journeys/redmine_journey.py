@@ -31,8 +31,6 @@ Setting.rest_api_enabled = "1"
 User.find_by_login("admin").update!(password: "{ADMIN_PASSWORD}", must_change_passwd: false)
 Project.create!(name: "Shop", identifier: "shop")
 """
-# The IDs in Redmine's default data.
-RESOLVED_STATUS, DEVELOPMENT_ACTIVITY = 3, 9
 
 
 def install() -> None:
@@ -65,14 +63,20 @@ def serve() -> None:
     execute("bundle", "exec", "puma", "--bind", address, cwd=journey_directory() / "redmine", env=rails_environment())
 
 
+def find_id(client: Client, path: str, name: str) -> int:
+    [items] = client.request("GET", path).values()
+    return next(int(item["id"]) for item in items if item["name"] == name)
+
+
 def test() -> None:
     client = Client(setting("SERVER_URL"))
     client.headers["Authorization"] = "Basic " + base64.b64encode(f"admin:{ADMIN_PASSWORD}".encode()).decode()
     issue = {"project_id": "shop", "subject": "The cart is empty", "estimated_hours": 2}
     issue_id = client.request("POST", "/issues.json", {"issue": issue}, status=201)["issue"]["id"]
-    time_entry = {"issue_id": issue_id, "hours": 1.5, "activity_id": DEVELOPMENT_ACTIVITY, "comments": "Debugging"}
+    activity = find_id(client, "/enumerations/time_entry_activities.json", "Development")
+    time_entry = {"issue_id": issue_id, "hours": 1.5, "activity_id": activity, "comments": "Debugging"}
     client.request("POST", "/time_entries.json", {"time_entry": time_entry}, status=201)
-    resolution = {"status_id": RESOLVED_STATUS, "done_ratio": 100, "notes": "Fixed."}
+    resolution = {"status_id": find_id(client, "/issue_statuses.json", "Resolved"), "done_ratio": 100, "notes": "Fixed."}
     client.request("PUT", f"/issues/{issue_id}.json", {"issue": resolution}, status=204)
 
     stored = client.request("GET", f"/issues/{issue_id}.json?include=journals")["issue"]

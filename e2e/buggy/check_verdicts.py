@@ -1,6 +1,6 @@
 """Checks that fault rules and `playground test` find the bugs of these programs, and accuse no corrected one.
 
-usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank, tickets or ledger
+usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank, tickets, ledger or server
 `shop:corrected` and `shop:bugs` select half of a program's checks.
 With FULL=1, each rule is tried 100 times, and a buggy program runs through all scenarios instead of one.
 """
@@ -10,8 +10,10 @@ import io
 import json
 import os
 import runpy
+import shlex
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 from typing import Any
@@ -57,6 +59,16 @@ LEDGER = [
     ("one-replica", "single-master", "replica-removed,replica-added", "unhandled-error"),
     ("suite", "single-master", "lost-reply", "failed-assertion"),
 ]
+# The findings of server.py in single-master mode, and the additional ones with several writers.
+SERVER_FINDINGS = {
+    "race: POST /redeem with a later one",
+    "half-applied: POST /transfers",
+    "silently-lost: POST /ratings",
+    "failed-but-applied: POST /comments",
+    "applied-twice-on-retry: POST /transfers",
+    "missing-timeout: POST /redeem",
+}
+SEVERAL_WRITERS_FINDINGS = {"race: POST /bookings with itself", "half-applied: POST /transfers with itself"}
 # The shop deletes its carts, and the test suite does not assert on its migration.
 INVISIBLE = {"INSERT carts", "INSERT migrations"}
 RULES = ["DISCONNECT AFTER COMMIT ON orders", "ERROR 1213 BEFORE WRITE ON orders"]
@@ -77,6 +89,30 @@ def check_ledger(program: str, mode: str, scenarios: str, problem: str) -> bool:
     arguments += ["--", sys.executable, "ledger.py", program]
     is_found = check_verdict(program, arguments, scenarios.partition(",")[0], problem)
     return check_verdict(f"{program} fixed", [*arguments, "fixed"], "", "") and is_found
+
+
+def check_server(variant: str, mode: str, expected: set[str]) -> bool:
+    began, program = time.monotonic(), [sys.executable, "server.py"]
+    options = ["--init", "server.sql", "--mode", mode, "--serve", shlex.join([*program, "serve", variant])]
+    options += ["--scenarios", "race,conflict"] if mode == "multi-master" else []
+    with tempfile.TemporaryDirectory() as kept:
+        options += ["--recovery-timeout", "5", "--keep", kept, "-o", "json", "--", *program, "test", variant]
+        run = subprocess.run([NODE, "playground", "test", *options], cwd=HERE, capture_output=True, text=True, check=False)
+        texts = [run.stdout, run.stderr, *(file.read_text() for file in Path(kept).rglob("*.log"))]
+    results = json.loads(run.stdout)["scenarios"]
+    found = {f"{one['problem']}: {one['request']}" for one in results if one["problem"]}
+    is_right = (run.returncode, found) == (int(bool(expected)), expected) and all(one["judged"] for one in results)
+    is_right &= not any("token-of-the-customer" in text for text in texts)
+    print(f"{'ok' if is_right else 'FAIL':6}{variant} server, {mode}: {len(results)} scenarios in {time.monotonic() - began:.0f} s")
+    if not is_right:
+        print(run.stderr, f"Unexpected or missing: {found ^ expected}", sep="\n")
+    return is_right
+
+
+def check_servers() -> list[bool]:
+    on_writers = {one for one in SERVER_FINDINGS if one.startswith(("race", "half", "silently"))} | SEVERAL_WRITERS_FINDINGS
+    modes = {"single-master": SERVER_FINDINGS, "multi-master": on_writers}
+    return [check_server("buggy", *case) for case in modes.items()] + [check_server("fixed", mode, set()) for mode in modes]
 
 
 def has_expected_outcome(result: dict[str, Any]) -> bool:
@@ -157,9 +193,11 @@ def check_rules(mode: str) -> bool:
 def main(names: list[str]) -> int:
     sys.path.append(str(EXAMPLES / "checkout"))
     verdicts: list[bool] = []
-    for name in names or ["rules", *PROGRAMS, "ledger"]:
+    for name in names or ["rules", *PROGRAMS, "ledger", "server"]:
         if name == "rules":
             verdicts += map(check_rules, ["single-master", "multi-master"])
+        elif name == "server":
+            verdicts += check_servers()
         elif name == "ledger":
             verdicts += [check_ledger(*program) for program in LEDGER]
         else:

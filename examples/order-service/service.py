@@ -16,6 +16,7 @@ from collections import Counter
 from pathlib import Path
 
 import pymysql
+from api import serve_api
 from connections import VARIABLES, Cluster
 from correct import CorrectClient, WriterHealth
 from naive import NaiveClient
@@ -55,9 +56,14 @@ def serve(cluster: Cluster, variant: str) -> str:
     setup.run(create_tables)
     setup.disconnect()
     health, progress, threads = WriterHealth(cluster), Progress(), []
+    clients: list[CorrectClient | NaiveClient] = []
     for worker in range(max(MIN_WORKERS, len(cluster.writers))):
         preferred = cluster.writers[worker % len(cluster.writers)]
-        client = CorrectClient(health, preferred, progress) if variant == "correct" else NaiveClient(cluster)
+        clients.append(CorrectClient(health, preferred, progress) if variant == "correct" else NaiveClient(cluster))
+    if os.environ.get("ORDERS_FROM") == "http":
+        log(f"the {variant} variant serves HTTP")
+        serve_api(clients)
+    for worker, client in enumerate(clients):
         threads.append(threading.Thread(target=place_orders, args=(worker, client, cluster, progress), daemon=True))
         threads[-1].start()
     log(f"started the {variant} variant")

@@ -185,7 +185,7 @@ fn running_cluster_needs_its_consent_and_the_privilege() {
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     assert!(refusal("admin").contains("has not opted in"));
-    let attach = r#"ALTER SYSTEM TRACE '{"version":1,"token":1,"request":{"Poll":{"acknowledged":0,"wait":{"secs":0,"nanos":0}}}}'"#;
+    let attach = r#"ALTER SYSTEM TRACE '{"version":2,"token":1,"request":{"Poll":{"acknowledged":0,"wait":{"secs":0,"nanos":0}}}}'"#;
     assert!(
         running
             .admin()

@@ -50,6 +50,13 @@ impl<'a> Footprint<'a> {
         writes.any(|write| other.all().any(|read| !read.is_write && read.conflicts_with(write)))
     }
 
+    /// Returns the tables in which both operations write the same keys.
+    pub(crate) fn written_with(&self, other: &Self) -> BTreeSet<&'a TableName> {
+        let is_shared =
+            |own: &&Access| own.is_write && other.all().any(|it| it.is_write && it.conflicts_with(own));
+        self.all().filter(is_shared).map(|access| &access.table).collect()
+    }
+
     /// Returns each statement that conflicts with one of the others, and the tables in which it does.
     pub(crate) fn conflicts(&self, others: &[&Self]) -> BTreeMap<usize, BTreeSet<&'a TableName>> {
         let tables = |accesses: &Vec<&'a Access>| {

@@ -7,6 +7,7 @@ use node_fault_rules::trace::{TraceEvent, Verb};
 use node_sql_types::schema::TableName;
 
 use crate::accesses::Footprint;
+use crate::changes::Change;
 use crate::explain::{describe_step, interleaving, source_of};
 use crate::runner::Run;
 use crate::trace::Trace;
@@ -34,6 +35,22 @@ pub(crate) fn explain_race(verdict: &mut Verdict, run: &Run) {
     verdict.race.cause = steps.first().and_then(|index| Some(trace.steps[*index].statement()?.text.clone()));
     verdict.race.source = steps.iter().find_map(|index| source_of(trace, *index));
     verdict.output = run.last_output();
+}
+
+/// Returns the changed rows of the tables in which both operations have written the same keys.
+pub(crate) fn rows_written_by_both(run: &Run) -> Vec<String> {
+    let (trace, turns, changed) = (&run.trace, turns(run), run.changes.changed_tables());
+    let [own, other] = [0, 1].map(|side| {
+        Footprint::new(trace, |index, _| turns.get(index).is_some_and(|it| it % 2 == side), &changed)
+    });
+    let describe = |name: &TableName| {
+        let table = &run.changes.0[name];
+        let row = [Change::Updated, Change::Deleted, Change::Inserted]
+            .iter()
+            .find_map(|change| table.rows(*change).first())?;
+        Some(format!("{} ({})", name.table, table.describe_cells(row, |column| column.is_primary)))
+    };
+    own.written_with(&other).into_iter().filter_map(describe).collect()
 }
 
 /// Returns each step's turn: A, B, A again, or B after it was blocked. A race among threads has no turns.

@@ -232,6 +232,11 @@ struct Target<'a> {
 pub(crate) fn plan(runner: &Runner<'_>, control: &Run, evidence: &[Evidence], scope: &str) -> Vec<Scenario> {
     let (trace, kinds) = (&control.trace, kinds(&control.trace, runner.options.max_transactions));
     let mut planner = Planner { runner, control, scope, owners: owners(trace), scenarios: Vec::new() };
+    // A request's last reads belong to it on any connection.
+    if let Some(last) = trace.commits().last().filter(|_| runner.server.is_some()) {
+        (last.index..trace.steps.len())
+            .for_each(|index| _ = planner.owners.entry(index).or_insert(last.index));
+    }
     let main_rank = evidence.iter().position(|evidence| *evidence != Evidence::Nothing).unwrap_or(0);
     let read_on_replica = trace.replica_reads().next().map(|(_, commit)| kind_of(commit.writes));
     let lag_rank = kinds.iter().position(|commits| Some(kind_of(commits[0].writes)) == read_on_replica);

@@ -55,10 +55,6 @@ impl Subject {
     fn footprint(&self) -> Footprint<'_> {
         Footprint::new(&self.exchange.trace, |_, _| true, &self.tables)
     }
-
-    fn is_refused(&self) -> bool {
-        self.exchange.response.is_failure() || self.tables.is_empty()
-    }
 }
 
 fn statements(trace: &Trace) -> BTreeSet<&TracedStatement> {
@@ -143,11 +139,15 @@ pub(super) fn candidates(subjects: &[Subject]) -> Vec<Candidate> {
     let mut pairs =
         Vec::from_iter((0..subjects.len()).flat_map(|later| (0..later).map(move |earlier| [earlier, later])));
     pairs.retain(|&[earlier, later]| {
-        // A refused request has not shown what it would write.
+        let [one, other] = [earlier, later].map(|index| &subjects[index]);
+        let (is_repeated, response) = (one.name() == other.name(), &other.exchange.response);
+        // A refused request has not shown what it would write. A repeated one may be refused without an error.
         let has_refusal =
-            subjects[later].is_refused() && !subjects[later].exchange.response.is_server_error();
-        let is_mutual = || footprints[later].affects(&footprints[earlier]);
-        footprints[earlier].affects(&footprints[later]) && (has_refusal || is_mutual())
+            response.is_failure() && !response.is_server_error() || is_repeated && other.tables.is_empty();
+        let are_writes = !one.exchange.request.is_safe() && !other.exchange.request.is_safe();
+        let is_mutual = || are_writes && footprints[later].affects(&footprints[earlier]);
+        footprints[earlier].affects(&footprints[later])
+            && (has_refusal && (is_repeated || !one.exchange.request.is_safe()) || is_mutual())
     });
     pairs.sort_by_key(|&[earlier, later]| {
         (

@@ -1,22 +1,19 @@
-//! Races two requests, and compares their responses and rows with those of the serial orders.
+//! Runs two requests in both serial orders, and then with one of them held between its overlapping accesses.
 
-use std::collections::BTreeSet;
+mod verdict;
+
 use std::time::Instant;
 
 use crds::cluster::ClusterMode;
-use node_error_codes::{ER_DUP_ENTRY, ER_LOCK_DEADLOCK};
-use node_fault_rules::trace::TraceEvent;
 
-use super::verdict::unavailable;
 use crate::TestError;
 use crate::accesses::Footprint;
 use crate::baseline::Baseline;
 use crate::deciding_steps::explain_race;
-use crate::expected::Comparison;
-use crate::http::Meaning;
-use crate::races::{RIVAL_TIME_MARGIN, diagnose};
+use crate::http::Request;
+use crate::races::RIVAL_TIME_MARGIN;
 use crate::runner::{Action, Injection, Invocation, Run, RunPlan, Runner};
-use crate::verdict::{Judge, Outcome, Problem, RaceDetails, Verdict};
+use crate::verdict::{Outcome, Verdict};
 
 /// A finding must occur this many more times.
 const REPEATS: usize = 2;
@@ -36,15 +33,16 @@ pub(super) struct Pair<'a> {
     orders: Vec<(Vec<usize>, Baseline<'a>)>,
 }
 
-fn errors(run: &Run) -> BTreeSet<u16> {
-    let error =
-        |event: &TraceEvent| if let TraceEvent::Finished { error, .. } = event { *error } else { None };
-    run.trace.steps.iter().filter_map(|step| error(&step.event)).collect()
-}
-
 impl<'a> Pair<'a> {
     pub(super) fn new(runner: &'a Runner<'a>, plan: RunPlan<'a>) -> Self {
         Self { runner, plan, orders: Vec::new() }
+    }
+
+    fn requests(&self) -> [&'a Request; 2] {
+        [0, 1].map(|index| match &self.plan.programs[index].invocation {
+            Invocation::Request(request) => &**request,
+            _ => unreachable!("a pair consists of requests"),
+        })
     }
 
     /// A request that races with itself has only one order.
@@ -180,10 +178,7 @@ impl<'a> Pair<'a> {
         }
         if verdict.is_finding() {
             explain_race(&mut verdict, run);
-            let name = |request: usize| match &self.plan.programs[request].invocation {
-                Invocation::Request(request) => request.name(),
-                _ => String::new(),
-            };
+            let name = |request: usize| self.requests()[request].name();
             if name(0) != name(1) {
                 verdict
                     .interleaving
@@ -191,132 +186,5 @@ impl<'a> Pair<'a> {
             }
         }
         Ok(verdict)
-    }
-
-    fn judge(&mut self, held: usize, has_one_writer: bool, run: &Run) -> Result<Verdict, TestError> {
-        let Some(resumed) = run.trace.fault.filter(|_| run.exits.len() == 2) else {
-            return Ok(Verdict::new(Outcome::NotExercised, "The request did not reach its pause."));
-        };
-        if let Some(verdict) = unavailable(run) {
-            return Ok(verdict);
-        }
-        let exits = [&run.exits[held], &run.exits[1 - held]];
-        // For each request, what its answer means if it went first, and if it went second.
-        let meanings = [0, 1]
-            .map(|it| [self.serial(it).meaning(0, exits[it]), self.serial(1 - it).meaning(1, exits[it])]);
-        let may_be_absent =
-            [0, 1].map(|it| !meanings[it].contains(&Meaning::Same) || !exits[it].is_success());
-        for request in (0..2).filter(|request| may_be_absent[1 - request]) {
-            self.learn(&[request])?;
-        }
-        let can_be = |request: usize, position: usize| {
-            meanings[request][position] == Meaning::Same || !meanings[request].contains(&Meaning::Same)
-        };
-        let orders = [&[0, 1][..], &[1, 0], &[0], &[1]]
-            .into_iter()
-            .filter(|order| order.len() == 2 || may_be_absent[1 - order[0]]);
-        let outcomes = orders.filter_map(|order| {
-            let (baseline, is_possible) =
-                (self.known(order)?, order.iter().enumerate().all(|(position, it)| can_be(*it, position)));
-            Some((baseline, is_possible, baseline.expected.compare(&run.changes, None)))
-        });
-        let distance = |(_, is_possible, comparison): &(_, bool, Comparison)| {
-            (
-                !comparison.differences.is_empty(),
-                !is_possible,
-                comparison.differences.len(),
-                comparison.rows.len(),
-            )
-        };
-        let (baseline, is_possible, comparison) =
-            outcomes.min_by_key(distance).expect("there is a serial order");
-        let is_untouched = may_be_absent == [true; 2] && run.changes.changed_tables().is_empty();
-        let judge = Judge { runner: self.runner, baseline, expected: &baseline.expected, run };
-        let (anomaly, fix) = diagnose(run, &comparison);
-        let answers = format!("A {}, and B {}", run.exits[0].describe(), run.exits[1].describe());
-        let is_crash = |it: &usize| exits[*it].is_transient() && !meanings[*it].contains(&Meaning::Same);
-        let is_idempotent = self
-            .plan
-            .programs
-            .iter()
-            .all(|it| matches!(&it.invocation, Invocation::Request(it) if it.is_idempotent_write()));
-        let verdict = if !is_possible
-            && may_be_absent == [false; 2]
-            && !(is_idempotent && comparison.differences.is_empty())
-        {
-            let second = &self.serial(held).first().exits[1];
-            let second = second.describe() + if *second == run.exits[1] { " with other content" } else { "" };
-            let text =
-                format!("Both accepted: {answers}, as if each came first. In a serial order, B {second}.");
-            Verdict {
-                race: RaceDetails { has_impossible_responses: true, ..RaceDetails::default() },
-                ..Verdict::failed(Problem::Race, text).with_rows(&comparison)
-            }
-        } else if !comparison.differences.is_empty() && !is_untouched {
-            let label = if (0..2).any(|it| is_crash(&it)) { "Half applied in a race" } else { anomaly };
-            Verdict::wrong_data(
-                Problem::Race,
-                &format!("{label}, which no serial order gives: {answers}"),
-                &comparison,
-            )
-        } else if let Some(verdict) = judge.failed_check() {
-            verdict
-        } else {
-            let codes = &errors(run) - &errors(baseline.first());
-            return Ok(Self::without_wrong_data(
-                run,
-                resumed,
-                (0..2).any(|it| is_crash(&it)),
-                codes,
-                has_one_writer,
-                &answers,
-            )
-            .unwrap_or_else(|| Verdict::matching(&comparison)));
-        };
-        Ok(Verdict { fix: Some(fix.to_owned()), ..verdict })
-    }
-
-    fn without_wrong_data(
-        run: &Run,
-        resumed: usize,
-        has_failed: bool,
-        codes: BTreeSet<u16>,
-        has_one_writer: bool,
-        answers: &str,
-    ) -> Option<Verdict> {
-        if !has_one_writer && codes.contains(&ER_LOCK_DEADLOCK) {
-            let result = if has_failed { "one fails" } else { "the server handles it" };
-            let text = format!("On two writers they conflict, and {result}.");
-            return Some(Verdict {
-                race: RaceDetails { has_conflict: true, ..RaceDetails::default() },
-                ..Verdict::new(Outcome::Passed, text)
-            });
-        }
-        if has_failed {
-            let cause = codes.first().map(|code| format!(" after error {code}")).unwrap_or_default();
-            let fix = match codes.first() {
-                Some(&ER_LOCK_DEADLOCK) => {
-                    "Retry the whole transaction after error 1213, or take the locks in one order."
-                }
-                Some(&ER_DUP_ENTRY) => {
-                    "After error 1062, use the row that the other request has inserted, or refuse."
-                }
-                _ => "Give the request that loses the race the answer that it would get afterwards.",
-            };
-            let fix = Some(fix.to_owned());
-            return Some(Verdict {
-                fix,
-                ..Verdict::error(
-                    format!("A race fails a request{cause}: {answers}. The data is right."),
-                    true,
-                )
-            });
-        }
-        let has_overlapped = run.trace.steps[run.steps_of_first_program.min(resumed)..resumed]
-            .iter()
-            .any(|it| it.place.is_some());
-        let text =
-            "The server did not start the second request while the first was held. Give it a second worker.";
-        (!has_overlapped).then(|| Verdict::new(Outcome::NotExercised, text))
     }
 }

@@ -24,7 +24,7 @@ enum Extent {
 
 impl Baseline<'_> {
     /// Compares an answer with those that the program at this position gets in the control runs.
-    pub(super) fn meaning(&self, position: usize, exit: &Exit) -> Meaning {
+    pub(crate) fn meaning(&self, position: usize, exit: &Exit) -> Meaning {
         let usual = Vec::from_iter(self.runs.iter().filter_map(|run| run.exits[position].response()));
         exit.response().map_or(Meaning::Failure, |response| response.meaning(&usual))
     }

@@ -88,6 +88,7 @@ impl Case {
             reset: None,
             initial: OnceLock::new(),
             databases: OnceLock::new(),
+            server: None,
         };
         let (baseline, run) = (self.learn(&runner), run_script(script, 99, !options.checks.is_empty()));
         let expected = &baseline.expected;
@@ -102,7 +103,7 @@ impl Case {
             Evidence::Data
         };
         let label = Label::new(self.fault, mode, "", writes, "");
-        let scenario = Scenario { label, injection: None, evidence, skip_reason: None };
+        let scenario = Scenario { label, step: 0, injection: None, evidence, skip_reason: None };
         Judge { runner: &runner, baseline: &baseline, expected, run: &run }.scenario(&scenario)
     }
 
@@ -241,4 +242,48 @@ fn conflict_without_a_retry_is_an_unhandled_error() {
 #[test]
 fn run_that_the_fault_does_not_reach_is_not_exercised() {
     Case::new(Fault::LostCommit, "order commit").assert("order commit", "not-exercised");
+}
+
+#[test]
+fn failed_request_must_leave_nothing_and_work_on_a_retry() {
+    let case = Case::new(Fault::LostCommit, "debit order commit =201");
+    case.assert("debit order commit! =500 retry debit order commit =201", "passed");
+    case.assert("debit order commit! =500 retry =403", "passed");
+    case.assert("debit order commit! =500 retry =500", "failed no-recovery");
+    case.assert("debit order commit! =500 retry =201", "failed silently-lost");
+    case.assert("debit order commit! timeout", "failed no-recovery");
+}
+
+#[test]
+fn successful_request_must_have_done_its_work_once() {
+    let case = Case::new(Fault::LostCommit, "debit order commit =201");
+    case.assert("debit order commit! debit order commit =201", "passed");
+    case.assert("debit order commit! =201", "failed silently-lost");
+    case.assert("debit order commit ! debit order commit =201", "failed applied-twice");
+}
+
+#[test]
+fn error_after_a_commit_is_failed_but_applied() {
+    let case = Case::new(Fault::LostRead, "order commit read =201");
+    case.assert("order commit read! =500 retry order commit read =201", "failed failed-but-applied");
+    case.assert("order commit read! =500 retry read =201", "error failed-but-applied");
+    case.assert("order commit read! read =201", "passed");
+}
+
+#[test]
+fn request_that_fails_between_its_commits_is_half_applied() {
+    let case = Case::new(Fault::LostCommit, "debit commit order commit =200");
+    case.assert(
+        "debit commit order commit! =500 retry debit commit order commit =200",
+        "failed half-applied",
+    );
+    case.assert("debit commit order commit! =500 retry =409", "failed half-applied");
+}
+
+#[test]
+fn after_a_lost_reply_only_the_retry_is_judged() {
+    let case = Case::new(Fault::LostReply, "debit order commit =201");
+    case.assert("debit order commit ! =500 retry debit order commit =201", "failed applied-twice-on-retry");
+    case.assert("debit order commit ! =500 retry =200", "passed");
+    case.assert("debit order commit ! =500 retry =409", "passed");
 }

@@ -246,9 +246,10 @@ impl SessionHost for InstanceSqlHost {
     }
     fn connect_to_writer(&self, endpoint: &WriteForwardingEndpoint) -> SqlResult<Box<dyn WriteForwarder>> {
         // Ignore a forwarding address from before the current writer's epoch. A clone inherits its source
-        // cluster's address, and that cluster's writer would accept the connection.
+        // cluster's address, and that cluster's writer would accept the connection. In multi-master mode, only a test
+        // forwards, and it has just published the address.
         let writer = self.volume.status().borrow().writer.as_ref().map_or(u64::MAX, |(_, epoch)| epoch.0);
-        if (1..writer).contains(&endpoint.writer_term) {
+        if (1..writer).contains(&endpoint.writer_term) && !self.multi_master() {
             return Err(SqlError::new(ER_CONNECT_TO_FOREIGN_DATA_SOURCE, "There is no writer yet"));
         }
         Ok(Box::new(self.forwarding.open(endpoint)?))

@@ -13,6 +13,8 @@
 //! | `abandon` | The client gives up its statement. |
 //! | `@1b` | Continues on connection `b` of instance 1. A script starts on `@0a`. |
 //! | `fail`, `timeout` | The command fails, or does not exit. |
+//! | `=500` | The run is a request with this response. |
+//! | `retry` | The rest of the script is the failed request's second attempt. |
 //! | `commit!` | The fault happens in place of this word, and the transaction is lost. |
 //! | `!` | The fault or the race happens at the previous step, which takes effect. |
 
@@ -27,6 +29,7 @@ use tempfile::NamedTempFile;
 use crate::changes::Changes;
 use crate::data::{Column, ColumnKind, Data, Table, Tables};
 use crate::execution::Execution;
+use crate::http::Response;
 use crate::runner::{Exit, Run};
 use crate::scheduler::Schedule;
 use crate::trace::{SessionId, StepBuilder, Trace};
@@ -82,13 +85,14 @@ impl Database {
                 is_auto_increment: is_primary,
                 is_primary,
                 is_unique: false,
+                is_generated: false,
                 outline_of: None,
             };
             let row = |(id, value): (i64, i64)| vec![Some(id.to_string()), Some(value.to_string())];
-            Table {
+            Arc::new(Table {
                 columns: [("id", true), (value, false)].map(column).into(),
                 rows: rows.into_iter().map(row).collect(),
-            }
+            })
         };
         let orders = (0..self.orders).map(|number| (100 * self.seed + number, 1));
         let tables = Tables::from([
@@ -170,6 +174,10 @@ impl<'a> Interpreter<'a> {
             b"abandon" => self.record(self.session, TraceEvent::Abandoned),
             b"fail" => self.exit = Exit::Failure("exited with 1".to_owned()),
             b"timeout" => self.exit = Exit::Timeout,
+            [b'=', ..] => {
+                self.exit =
+                    Exit::Response(Response::new(word[1..].parse().unwrap(), &Default::default(), b""))
+            }
             &[b'@', instance, connection] => {
                 self.session =
                     SessionId { instance: (instance - b'0').into(), connection: connection.into() };
@@ -192,6 +200,10 @@ impl<'a> Interpreter<'a> {
 }
 
 pub(super) fn run_script(script: &str, seed: i64, has_check: bool) -> Run {
+    if let Some((first, second)) = script.split_once(" retry ") {
+        let retry = Some(Box::new(run_script(&format!("{first} @0b {second}"), seed, has_check)));
+        return Run { retry, ..run_script(first, seed, has_check) };
+    }
     let database = Database { seed, balances: INITIAL_BALANCES, orders: 0 };
     let before = Arc::new(database.data(has_check));
     let mut interpreter = Interpreter {
@@ -209,10 +221,11 @@ pub(super) fn run_script(script: &str, seed: i64, has_check: bool) -> Run {
         duration: Duration::ZERO,
         output: NamedTempFile::new().unwrap(),
         steps_of_first_program: interpreter.trace.steps.len(),
+        steps_before_settling: usize::MAX,
         trace: interpreter.trace,
         schedule: Schedule::default(),
         instances: vec!["app-0".to_owned(), "app-1".to_owned()],
     };
     let changes = Changes::between(&before.tables, &after.tables, false, jiff::Timestamp::UNIX_EPOCH);
-    Run { execution, changes, before, checks: after.checks, wall_time: Duration::ZERO }
+    Run { execution, changes, before, checks: after.checks, wall_time: Duration::ZERO, retry: None }
 }

@@ -1,0 +1,40 @@
+"""Runs the test command on each journey, and checks its findings, its share of verdicts and its time.
+
+usage: check.py [REPEATS [APPLICATION...]]
+"""
+
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+# The problems and the requests of each application's findings.
+EXPECTED: dict[str, list[str]] = json.loads((HERE / "findings.json").read_text())
+JUDGED_SHARE_MIN = 0.9
+
+
+def check(application: str) -> bool:
+    program = [sys.executable, HERE / "journey.py", application]
+    subprocess.run([*program, "install"], check=True)
+    began = time.monotonic()
+    # A busy host must not skip scenarios.
+    command = [*program, "run", "-o", "json", "--time-limit", "600"]
+    run = subprocess.run(command, capture_output=True, text=True, check=False)
+    seconds, report = time.monotonic() - began, json.loads(run.stdout)
+    scenarios = report["scenarios"]
+    judged = sum(one["judged"] for one in scenarios)
+    found = {f"{one['problem']}: {one['request']}" for one in scenarios if one["problem"]}
+    is_right = not report["error"] and found == set(EXPECTED[application]) and judged >= JUDGED_SHARE_MIN * len(scenarios)
+    summary = f"{judged} of {len(scenarios)} scenarios judged, {len(report.get('findings', []))} findings, {seconds:.0f} s"
+    print(f"{'ok' if is_right else 'FAIL':6}{application}: {summary}", flush=True)
+    if not is_right:
+        print(run.stderr, f"Unexpected or missing: {sorted(found ^ set(EXPECTED[application]))}", sep="\n")
+    return is_right
+
+
+if __name__ == "__main__":
+    repeats, applications = int(sys.argv[1]) if sys.argv[1:] else 1, sys.argv[2:] or list(EXPECTED)
+    verdicts = [check(application) for application in applications for _ in range(repeats)]
+    sys.exit(0 if verdicts and all(verdicts) else 1)
