@@ -13,6 +13,7 @@ use crate::{TestError, races};
 
 /// Long enough to change a duration in seconds, and short enough for most clients' timeouts.
 const DELAY: Duration = Duration::from_millis(1_200);
+const REQUESTS_AFTER_FAILOVER: usize = 6;
 /// How long a server that works after its responses gets to repair a failure, when a scenario is repeated.
 const REPAIR_TIME: Duration = Duration::from_millis(600);
 
@@ -60,6 +61,11 @@ pub(crate) fn test_scenario(
     };
     let attempt = |plan: &RunPlan<'_>| {
         let run = runner.run(plan)?;
+        let stale = if runner.server.is_some() && fault == Fault::Failover {
+            find_stale_connection(runner, &control, &run)?
+        } else {
+            None
+        };
         match runner.server {
             _ if fault.is_per_transaction() => {}
             Some(server) => server.recover(runner, &control, &exits)?,
@@ -67,19 +73,42 @@ pub(crate) fn test_scenario(
             None if !runner.is_temporary() && runner.has_command() => _ = runner.run(&control)?,
             None => {}
         }
-        Ok((confirm(runner, baseline, scenario, &run)?, run))
+        Ok((stale.map_or_else(|| confirm(runner, baseline, scenario, &run), Ok)?, run))
     };
     let (verdict, run) = repeat_finding(baseline, &plan, attempt)?;
     Ok((verdict, Some(run)))
 }
 
-/// Repeats a scenario whose data is wrong, because occasional housekeeping could be the cause. A request must fail
-/// twice more. A command's runs are slower and vary more, so it must fail in one of two further runs.
+/// One success after a failover proves little if the server's pool has several connections.
+fn find_stale_connection(
+    runner: &Runner<'_>,
+    control: &RunPlan<'_>,
+    run: &Run,
+) -> Result<Option<Verdict>, TestError> {
+    let mut refused = Vec::from_iter(run.trace.read_only_errors().map(|step| step.session));
+    for _ in (0..REQUESTS_AFTER_FAILOVER).filter(|_| run.has_succeeded()) {
+        let later = runner.run(control)?;
+        let sessions = Vec::from_iter(later.trace.read_only_errors().map(|step| step.session));
+        if let Some(session) =
+            sessions.iter().find(|session| refused.contains(session) && !later.has_succeeded())
+        {
+            return Ok(Some(Verdict::old_writer(
+                refused.iter().chain(&sessions).filter(|it| *it == session).count(),
+            )));
+        }
+        refused.extend(sessions);
+    }
+    Ok(None)
+}
+
+/// Repeats a scenario whose data is wrong, because occasional housekeeping could be the cause. A request that
+/// reports success must fail twice more, and any other once. A command's runs vary more, so one of two must fail.
 fn repeat_finding(
     baseline: &RwLock<&mut Baseline<'_>>,
     plan: &RunPlan<'_>,
     attempt: impl Fn(&RunPlan<'_>) -> Result<(Verdict, Run), TestError>,
 ) -> Result<(Verdict, Run), TestError> {
+    let controls = baseline.read().runs.len();
     let (mut found, is_request) = (attempt(plan)?, plan.start.is_some());
     let key = |verdict: &Verdict| (verdict.problem, verdict.tables.clone());
     if !found.0.is_finding()
@@ -88,7 +117,7 @@ fn repeat_finding(
     {
         return Ok(found);
     }
-    if is_request {
+    if is_request && baseline.read().runs.len() == controls {
         // This fails if an earlier fault has damaged the server.
         baseline.write().add_control()?;
     }
@@ -98,7 +127,7 @@ fn repeat_finding(
         match repeated.0.is_finding() {
             false if is_request || is_last => return Ok(repeated),
             false => {}
-            true if !is_request => break,
+            true if !is_request || !repeated.1.has_succeeded() => break,
             true if repeated.0.tables.len() < found.0.tables.len() => found = repeated,
             true => {}
         }

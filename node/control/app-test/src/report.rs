@@ -228,7 +228,13 @@ impl<'a> Report<'a> {
     }
 
     pub(crate) fn add(&mut self, mode: ClusterMode, label: &Label, mut verdict: Verdict, took: Duration) {
-        let lines = verdict.rows.iter_mut().chain(&mut verdict.output).chain([&mut verdict.message]);
+        let lines = verdict
+            .rows
+            .iter_mut()
+            .chain(&mut verdict.output)
+            .chain([&mut verdict.message])
+            .chain(&mut verdict.interleaving)
+            .chain(&mut verdict.after_fault);
         lines.for_each(|line| *line = self.secrets.redact(line));
         let statements: Vec<String> = label.writes.iter().map(|write| write.text.clone()).collect();
         let short_name =
@@ -251,7 +257,7 @@ impl<'a> Report<'a> {
             short_name: label.request.clone().unwrap_or(short_name),
             statements,
             statement: label.statement.clone(),
-            source: label.source.clone().or(verdict.race.source.clone()),
+            source: label.source.as_ref().or(verdict.race.source.as_ref()).map(|it| self.secrets.redact(it)),
             rule: label.rule.clone(),
             replay: replay_command(
                 std::env::args_os().map(|word| word.to_string_lossy().into_owned()),

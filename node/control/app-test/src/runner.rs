@@ -52,7 +52,7 @@ pub(crate) enum Exit {
     Timeout,
     Response(Response),
     /// The server's process has ended during the request.
-    ServerExit(String),
+    Crash(String),
 }
 
 impl Exit {
@@ -75,7 +75,7 @@ impl Exit {
             Self::Failure(text) => text.clone(),
             Self::Timeout => "did not finish".to_owned(),
             Self::Response(response) => response.describe(),
-            Self::ServerExit(text) => format!("ended the server, which {text}"),
+            Self::Crash(text) => format!("ended the server, which {text}"),
         }
     }
 
@@ -134,6 +134,8 @@ pub(crate) struct RunPlan<'a> {
     /// Whether all of the programs' URLs lead to the first writer, or a rival request runs on the held one's writer.
     pub(crate) has_one_writer: bool,
     pub(crate) records_accesses: bool,
+    /// Whether the server's idle connections are closed before the request.
+    pub(crate) closes_connections: bool,
     /// Set for requests.
     pub(crate) start: Option<Start>,
     /// How long the application must be silent to have finished, if that is known.

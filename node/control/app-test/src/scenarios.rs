@@ -34,6 +34,7 @@ pub(crate) enum Fault {
     Failover,
     WriterLoss,
     Hang,
+    IdleDisconnect,
     ReplicaLag,
     ReplicaRemoved,
     ReplicaAdded,
@@ -54,6 +55,7 @@ impl Fault {
             Self::Failover => "Failover with stale DNS",
             Self::WriterLoss => "The writer dies and stays down",
             Self::Hang => "COMMIT hangs",
+            Self::IdleDisconnect => "The idle connections are closed",
             Self::ReplicaLag => "The replicas lag by one second",
             Self::ReplicaRemoved => "A replica is removed during a read",
             Self::ReplicaAdded => "The cluster has no replica, and then gets one",
@@ -95,7 +97,9 @@ impl Fault {
             Self::WriterLoss | Self::ReplicaRemoved => FaultAction::Crash,
             Self::Hang => FaultAction::Hang,
             Self::Restart => FaultAction::ZeroDowntimeRestart,
-            Self::ReplicaLag | Self::ReplicaAdded | Self::BlueGreen | Self::Race => return None,
+            Self::IdleDisconnect | Self::ReplicaLag | Self::ReplicaAdded | Self::BlueGreen | Self::Race => {
+                return None;
+            }
         };
         let (timing, event) = match &place.point {
             Position::Before(statement) if statement.verb.is_write() => {
@@ -251,10 +255,9 @@ pub(crate) fn plan(runner: &Runner<'_>, control: &Run, evidence: &[Evidence], sc
             skip_reason: (!is_tested).then_some("Raise --max-transactions to test it."),
             ..target
         });
-        for &fault in Fault::value_variants()
-            .iter()
-            .filter(|fault| !fault.is_per_transaction() && **fault != Fault::Race)
-        {
+        for &fault in Fault::value_variants().iter().filter(|fault| {
+            !fault.is_per_transaction() && !matches!(fault, Fault::Race | Fault::IdleDisconnect)
+        }) {
             if rank == lag_rank.filter(|_| fault == Fault::ReplicaLag).unwrap_or(main_rank) {
                 planner.add_cluster_fault(fault, target, lag_rank.is_some());
             }

@@ -38,6 +38,9 @@ use crate::{Cluster, TestError};
 /// How often a client repeats a request that has failed without an effect. A pool may have several dead connections.
 const RETRIES_AFTER_CLEAN_FAILURE: usize = 2;
 
+/// Some pools check only the connections that have been idle for half a second.
+const POOL_IDLE_TIME: Duration = Duration::from_secs(1);
+
 /// How a run gets to the state before its requests.
 #[derive(Clone)]
 pub(crate) struct Start {
@@ -89,6 +92,10 @@ impl Server<'_> {
     pub(crate) fn run(&self, runner: &Runner<'_>, plan: &RunPlan<'_>) -> Result<Run, TestError> {
         let (began, start) = (Instant::now(), plan.start.as_ref().expect("a server's runs have a start"));
         let (before, request) = self.arrange(runner, start)?;
+        if plan.closes_connections {
+            self.databases.close_clients();
+            runner.interruption.pause(POOL_IDLE_TIME)?;
+        }
         let (fresh, mut plan) =
             (request.map(|it| Program { invocation: Invocation::Request(it), writer: 0 }), plan.clone());
         if let Some(fresh) = &fresh {
@@ -140,7 +147,7 @@ impl Server<'_> {
             process.exit(runner, if is_dropped { Duration::from_millis(200) } else { Duration::ZERO })?;
         process.move_output(execution.output.as_file_mut())?;
         if let Some(exit) = exit {
-            execution.exits.fill(Exit::ServerExit(exit));
+            execution.exits.fill(Exit::Crash(exit));
             process.start(runner, self.cluster, &self.url())?;
         }
         Ok(execution)
@@ -155,15 +162,16 @@ impl Server<'_> {
     ) -> Result<(), TestError> {
         let deadline = Instant::now() + runner.options.recovery_timeout() + runner.platform.failover_delay();
         for attempt in 0.. {
-            match self.run(runner, control) {
+            let is_refused = match self.run(runner, control) {
                 Ok(run) if run.exits == exits => return Ok(()),
-                Ok(_) | Err(TestError::Untestable(_)) => {}
+                Ok(run) => run.exits[0].response().is_some() && !run.exits[0].is_transient(),
+                Err(TestError::Untestable(_)) => false,
                 Err(error) => return Err(error),
-            }
+            };
             match attempt {
                 0 => self.databases.close_clients(),
                 3 if self.restart(runner)? => {}
-                3.. if Instant::now() >= deadline => break,
+                3.. if is_refused || Instant::now() >= deadline => break,
                 _ => runner.interruption.pause(Duration::from_millis(200))?,
             }
         }

@@ -109,6 +109,11 @@ impl<'a> Test<'a> {
             let runner = self.runner(platform, &interruption);
             return server::test(self, runner);
         }
+        if options.scenarios.contains(&Fault::IdleDisconnect) {
+            return Err(TestError::Untestable(
+                "the scenario idle-disconnect needs --serve or --server".into(),
+            ));
+        }
         if !options.rivals.is_empty() && !options.selects(Fault::Race) {
             return Err(TestError::Untestable(
                 "--race has no effect unless --scenarios includes `race`".into(),

@@ -49,7 +49,9 @@ fn share_cause(one: &ScenarioResult, other: &ScenarioResult) -> bool {
         && match own.problem {
             // These follow from how the server treats all its requests.
             Some(Problem::AppliedTwiceOnRetry | Problem::FailedButApplied) => true,
-            Some(Problem::NoRecovery) => label_of(one) == label_of(other),
+            Some(Problem::NoRecovery | Problem::UnhandledError) if own.race.cause.is_none() => {
+                label_of(one) == label_of(other)
+            }
             _ if own.race.cause.is_some() => {
                 own.race.cause == others.race.cause && own.tables == others.tables
             }

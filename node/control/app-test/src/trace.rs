@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_error_codes::{ER_OPTION_PREVENTS_STATEMENT, ER_READ_ONLY_MODE};
 use node_fault_rules::trace::{TraceEvent, TraceRecord, TracedStatement, Verb};
 use node_sql_types::schema::TableName;
 
@@ -192,6 +193,15 @@ impl Trace {
         let mut counts = BTreeMap::new();
         self.commits().for_each(|commit| *counts.entry(kind_of(commit.writes)).or_default() += 1);
         counts
+    }
+
+    pub(crate) fn read_only_errors(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().filter(|step| {
+            matches!(
+                step.event,
+                TraceEvent::Finished { error: Some(ER_OPTION_PREVENTS_STATEMENT | ER_READ_ONLY_MODE), .. }
+            )
+        })
     }
 
     pub(crate) fn fault_step(&self) -> Option<&Step> {

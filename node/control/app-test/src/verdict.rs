@@ -6,8 +6,7 @@ mod tests;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_error_codes::{ER_OPTION_PREVENTS_STATEMENT, ER_READ_ONLY_MODE};
-use node_fault_rules::trace::{TraceEvent, TracedStatement, Verb};
+use node_fault_rules::trace::{TracedStatement, Verb};
 use node_sql_types::schema::TableName;
 use serde::Serialize;
 
@@ -49,6 +48,7 @@ pub(crate) enum Problem {
     Race,
     PartialTransaction,
     OldWriter,
+    DeadConnection,
     MissingTimeout,
     StaleRead,
     NoOtherWriter,
@@ -159,6 +159,13 @@ impl Verdict {
         let doubt = " Cannot judge whether it stopped halfway through an operation: pass --check or --retry.";
         let message = message + if judged { "" } else { doubt };
         Self { problem: Some(Problem::UnhandledError), judged, ..Self::new(Outcome::Error, message) }
+    }
+
+    pub(crate) fn old_writer(errors: usize) -> Self {
+        let text = format!(
+            "Writes keep going to the old writer: one connection got {errors} read-only errors. Close a connection after error 1290, 1792 or 1836."
+        );
+        Self::failed(Problem::OldWriter, text)
     }
 
     pub(crate) fn with_rows(self, comparison: &Comparison) -> Self {
@@ -343,19 +350,12 @@ impl Judge<'_> {
             _ => (0, 1),
         };
         let mut refusals = BTreeMap::<u64, usize>::new();
-        for step in trace.steps[start..].iter().filter(|step| step.session.instance == old) {
-            if matches!(
-                step.event,
-                TraceEvent::Finished { error: Some(ER_OPTION_PREVENTS_STATEMENT | ER_READ_ONLY_MODE), .. }
-            ) {
-                *refusals.entry(step.session.connection).or_default() += 1;
-            }
+        let since = trace.steps[start].time;
+        for step in trace.read_only_errors().filter(|step| step.session.instance == old && step.time >= since)
+        {
+            *refusals.entry(step.session.connection).or_default() += 1;
         }
-        let count = refusals.into_values().max().filter(|count| *count > allowed)?;
-        let text = format!(
-            "Writes keep going to the old writer: one connection got {count} read-only errors. Close a connection after error 1290, 1792 or 1836."
-        );
-        Some(Verdict::failed(Problem::OldWriter, text))
+        refusals.into_values().max().filter(|count| *count > allowed).map(Verdict::old_writer)
     }
 
     fn wrong_data(

@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use super::*;
@@ -12,7 +14,7 @@ fn name(table: &str) -> TableName {
 }
 
 /// The first column is the primary key, and `id` is generated. A leading `#` marks an integer, and `@` a time.
-fn table(header: &str, rows: &[String]) -> Table {
+fn table(header: &str, rows: &[String]) -> Arc<Table> {
     let column = |(index, word): (usize, &str)| Column {
         name: word.trim_start_matches(['#', '@']).to_owned(),
         kind: match &word[..1] {
@@ -23,13 +25,14 @@ fn table(header: &str, rows: &[String]) -> Table {
         is_auto_increment: word == "#id",
         is_primary: index == 0,
         is_unique: false,
+        is_generated: false,
         outline_of: None,
     };
     let row = |row: &String| row.split(' ').map(|it| (it != "NULL").then(|| it.to_owned())).collect();
-    Table {
+    Arc::new(Table {
         columns: header.split(' ').enumerate().map(column).collect(),
         rows: rows.iter().map(row).collect(),
-    }
+    })
 }
 
 fn random(seed: impl std::hash::Hash) -> u64 {
@@ -64,7 +67,7 @@ fn learn(runs: impl Iterator<Item = Tables>, learning: Learning<'_>) -> Expected
 }
 
 fn rows<'a>(tables: &'a mut Tables, table: &str) -> &'a mut Vec<Vec<Option<String>>> {
-    &mut tables.get_mut(&name(table)).unwrap().rows
+    &mut Arc::make_mut(tables.get_mut(&name(table)).unwrap()).rows
 }
 
 fn compare(seed: u64, damage: Damage) -> Comparison {

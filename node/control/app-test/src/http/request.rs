@@ -26,7 +26,9 @@ fn is_identifier(text: &str) -> bool {
 pub(super) fn path_pattern(path: &str) -> String {
     let mask = |segment: &str| {
         let (stem, extension) = segment.rsplit_once('.').unwrap_or((segment, ""));
-        let is_version = stem.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
+        let is_small = |number: &str| number.len() == 1 && number.parse::<u8>().is_ok();
+        let is_version =
+            stem.strip_prefix('v').is_some_and(is_small) || is_small(stem) && is_small(extension);
         match (stem.contains(|it: char| it.is_ascii_digit()) || stem.len() > SEGMENT_MAX) && !is_version {
             true if extension.len() <= 4 && is_identifier(extension) => format!("{{id}}.{extension}"),
             true => "{id}".to_owned(),
@@ -51,6 +53,10 @@ impl Request {
     /// Returns whether HTTP lets a repeated request succeed without a further effect.
     pub(crate) fn is_idempotent_write(&self) -> bool {
         self.head.method.is_idempotent() && !self.is_safe()
+    }
+
+    pub(crate) fn has_method_of(&self, other: &Self) -> bool {
+        self.head.method == other.head.method
     }
 
     /// Returns the parameters of the query, of a form, or at the top of a JSON document.
@@ -98,6 +104,7 @@ mod tests {
         let form = [("content-type", "application/x-www-form-urlencoded")];
         for (target, body, expected) in [
             ("/api/v1/issues/12.json?key=secret", "", "POST /api/v1/issues/{id}.json"),
+            ("/api/2.0/runs/7", "", "POST /api/2.0/runs/{id}"),
             ("/reset/AbCdEfGhIjKlMnOpQrStUvWxYzAb", "", "POST /reset/{id}"),
             ("/users/7c9e6679-7425/roles", "", "POST /users/{id}/roles"),
             ("/api.php", "token=abc&action=edit", "POST /api.php (edit)"),

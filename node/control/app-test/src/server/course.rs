@@ -1,27 +1,28 @@
 //! The course of a server's test: the recording, the replays without faults, and the scenarios in order of likely harm.
 
+mod faults;
+mod races;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use node_locks::{Mutex, RwLock};
+use node_locks::Mutex;
+use node_sql_types::schema::TableName;
 
 use super::bookkeeping::{Bookkeeping, hot_rows};
-use super::plan::{self, Candidate, PAIR_ATTEMPTS, Priority, Subject};
+use super::plan::{self, Candidate, Priority, Subject};
 use super::process::{ServerProcess, free_address, is_listening};
-use super::races::Pair;
 use super::states::{Databases, State};
 use super::{Server, Start, recording};
 use crate::baseline::{Baseline, require_known_names};
 use crate::changes::Changes;
-use crate::faults::test_scenario;
 use crate::http::{Meaning, Proxy, Secrets};
 use crate::report::print_notice;
-use crate::runner::{Exit, Run, RunPlan, Runner};
-use crate::scenarios::{Fault, Label, REPLICA_LAG, Scenario};
+use crate::runner::{Run, RunPlan, Runner};
+use crate::scenarios::{Label, Scenario};
 use crate::session::{Tested, timed};
-use crate::trace::Writes;
-use crate::verdict::{Outcome, Problem, Verdict};
+use crate::verdict::{Outcome, Verdict};
 use crate::{Test, TestError};
 
 /// `runner` has no server yet.
@@ -70,7 +71,7 @@ fn conduct(
     runner: &Runner<'_>,
     server: &Server<'_>,
     states: &[Arc<State>; 2],
-    idle_tables: &BTreeSet<node_sql_types::schema::TableName>,
+    idle_tables: &BTreeSet<TableName>,
 ) -> Result<(), TestError> {
     print_notice(&format!("Recording the tests' requests through {}.", server.url()));
     let recording = recording::record(runner, server, &states[1])?;
@@ -93,9 +94,9 @@ fn conduct(
     let writers = plan::writers(&subjects);
     let summary = test.report.server.get_or_insert_default();
     summary.untested.extend(recording.untested.into_iter().map(|(name, reason)| (name, reason.to_owned())));
-    summary.bookkeeping.extend(
-        subjects.iter().filter(|it| !it.exchange.request.is_safe()).flat_map(|it| it.bookkeeping.names()),
-    );
+    summary
+        .bookkeeping
+        .extend(subjects.iter().filter(|it| !it.is_read).flat_map(|it| it.bookkeeping.names()));
     summary.hot_rows = hot_rows(subjects.iter().map(|subject| (subject.name(), &subject.all_changes)));
     test.report.secrets = server.secrets.lock().clone();
     if writers.is_empty() {
@@ -122,9 +123,21 @@ fn conduct(
         initial: &states[1],
         baselines: BTreeMap::new(),
         faults: Vec::new(),
-        has_cluster_faults: false,
+        main: None,
     };
     course.run(&writers, recording.has_replica_reads)
+}
+
+const NOT_REPEATABLE: &str = "it gives another result when it is sent again, even after the earlier tests";
+
+/// How a run gets to its request.
+#[derive(Clone, Copy, PartialEq)]
+enum Method {
+    Replay,
+    /// The tests run up to the request.
+    Tests,
+    /// The server also restarts before them.
+    Restart,
 }
 
 struct Course<'a, 't> {
@@ -137,66 +150,67 @@ struct Course<'a, 't> {
     baselines: BTreeMap<usize, Baseline<'a>>,
     /// The scenarios that have not run yet, each with its kind of request.
     faults: Vec<(usize, Priority, Scenario)>,
-    has_cluster_faults: bool,
+    /// The kind of request at which the faults of the cluster are aimed.
+    main: Option<usize>,
 }
 
 impl<'a> Course<'a, '_> {
     fn run(&mut self, writers: &[usize], has_replica_reads: bool) -> Result<(), TestError> {
-        let mut slow = Vec::new();
+        let (mut candidates, mut slow) = (plan::candidates(self.subjects), Vec::new());
         for &kind in writers {
-            let Subject { exchange, bookkeeping, .. } = &self.subjects[kind];
-            let replay = Start {
-                state: exchange.states[0].clone(),
-                goal: None,
-                restarts_server: false,
-                bookkeeping: bookkeeping.clone(),
-            };
-            if !self.test_commits(kind, replay.clone())? {
-                slow.push((
-                    kind,
-                    Start { state: self.initial.clone(), goal: Some(exchange.id.clone()), ..replay },
-                ));
-            }
-        }
-        let mut candidates = plan::candidates(self.subjects);
-        candidates.retain(|it| {
-            self.baselines.contains_key(&it.kinds[0]) && slow.iter().all(|(kind, _)| *kind != it.kinds[1])
-        });
-        let (refusals, others) =
-            candidates.split_at(candidates.iter().take_while(|it| it.has_refusal).count());
-        refusals.iter().try_for_each(|candidate| self.test_race(candidate))?;
-        writers.iter().try_for_each(|kind| self.test_repetition(*kind))?;
-        for (kind, journey) in slow {
-            let restart = Start { restarts_server: true, ..journey.clone() };
-            if self.test_commits(kind, journey)?
-                || self.runner.options.server.serve.is_some() && self.test_commits(kind, restart)?
-            {
-                self.test_repetition(kind)?;
+            if !self.prepare(kind, self.start(kind, Method::Replay))? {
+                slow.push(kind);
                 continue;
             }
-            let reason = match self.test.is_out_of_time() {
-                true => "--time-limit was reached",
-                false => "it gives another result when it is sent again, even after the earlier tests",
-            };
-            self.test
-                .report
-                .server
-                .get_or_insert_default()
-                .untested
-                .insert(self.subjects[kind].name().to_owned(), reason.to_owned());
+            self.test_faults(Priority::Commit)?;
+            let is_refusal = |it: &mut Candidate| it.has_refusal && it.kinds[0] == kind;
+            Vec::from_iter(candidates.extract_if(.., is_refusal))
+                .iter()
+                .try_for_each(|it| self.test_race(it))?;
+            self.test_repetition(kind)?;
+            self.test_cluster(kind)?;
         }
-        self.test_faults(Priority::Cluster)?;
+        self.test_last_writes()?;
+        candidates.retain(|it| {
+            it.kinds.iter().all(|kind| !slow.contains(kind)) && self.baselines.contains_key(&it.kinds[0])
+        });
+        for kind in slow {
+            let can_restart = self.runner.options.server.serve.is_some();
+            if self.prepare(kind, self.start(kind, Method::Tests))?
+                || can_restart && self.prepare(kind, self.start(kind, Method::Restart))?
+            {
+                self.test_faults(Priority::Commit)?;
+                self.test_repetition(kind)?;
+                self.test_cluster(kind)?;
+            } else {
+                self.give_up(kind);
+            }
+        }
         if has_replica_reads {
             self.test_replica_lag()?;
         }
-        others.iter().try_for_each(|candidate| self.test_race(candidate))?;
-        self.test_faults(Priority::Write)?;
-        self.test_faults(Priority::Rest)?;
-        self.test
-            .report
-            .ignored_columns
-            .extend(self.baselines.values().flat_map(|it| it.expected.uncompared_columns()));
+        candidates.iter().try_for_each(|candidate| self.test_race(candidate))?;
+        self.test_last_writes()?;
+        [Priority::Hang, Priority::Write, Priority::Rest]
+            .into_iter()
+            .try_for_each(|it| self.test_faults(it))?;
+        let uncompared = self.baselines.values().flat_map(|it| it.expected.uncompared_columns());
+        self.test.report.ignored_columns.extend(uncompared);
         Ok(())
+    }
+
+    fn test_cluster(&mut self, kind: usize) -> Result<(), TestError> {
+        if self.main == Some(kind) {
+            self.test_idle_disconnect(kind)?;
+        }
+        self.test_faults(Priority::Cluster)
+    }
+
+    fn start(&self, kind: usize, method: Method) -> Start {
+        let Subject { exchange, bookkeeping, .. } = &self.subjects[kind];
+        let goal = (method != Method::Replay).then(|| exchange.id.clone());
+        let state = if goal.is_some() { self.initial } else { &exchange.states[0] }.clone();
+        Start { state, goal, restarts_server: method == Method::Restart, bookkeeping: bookkeeping.clone() }
     }
 
     fn plan_for(&self, subjects: &[&'a Subject], start: Start) -> RunPlan<'a> {
@@ -231,8 +245,8 @@ impl<'a> Course<'a, '_> {
         }
     }
 
-    /// Plans a request's faults, and runs those at its commits. Returns false if `start` does not reproduce the request.
-    fn test_commits(&mut self, kind: usize, start: Start) -> Result<bool, TestError> {
+    /// Plans a request's faults. Returns false if `start` does not reproduce the request.
+    fn prepare(&mut self, kind: usize, start: Start) -> Result<bool, TestError> {
         let subject = &self.subjects[kind];
         let method = match (&start.goal, start.restarts_server) {
             _ if self.test.is_out_of_time() => return Ok(false),
@@ -244,143 +258,88 @@ impl<'a> Course<'a, '_> {
         };
         let Some(baseline) = self.reproduce(subject, start)? else { return Ok(false) };
         print_notice(&format!("Testing {}.{method}", subject.name()));
-        if !subject.exchange.request.is_safe() && !subject.exchange.response.is_failure() {
-            let is_main = !std::mem::replace(&mut self.has_cluster_faults, true);
+        if !subject.is_read && !subject.exchange.response.is_failure() {
+            let is_main = *self.main.get_or_insert(kind) == kind;
             let faults = plan::faults(self.runner, subject, &baseline, is_main).into_iter();
             self.faults.extend(faults.map(|(priority, scenario)| (kind, priority, scenario)));
         }
         self.baselines.insert(kind, baseline);
-        self.test_faults(Priority::Commit).map(|()| true)
+        Ok(true)
     }
 
-    /// Races a request with itself.
-    fn test_repetition(&mut self, kind: usize) -> Result<(), TestError> {
-        let candidate = Candidate { kinds: [kind; 2], pairs: vec![[kind; 2]], has_refusal: false };
-        if self.baselines.contains_key(&kind) { self.test_race(&candidate) } else { Ok(()) }
+    fn give_up(&mut self, kind: usize) {
+        let reason = if self.test.is_out_of_time() { "--time-limit was reached" } else { NOT_REPEATABLE };
+        let untested = &mut self.test.report.server.get_or_insert_default().untested;
+        untested.insert(self.subjects[kind].name().to_owned(), reason.to_owned());
+        self.baselines.remove(&kind);
     }
 
-    /// Records a scenario. If a run without faults has failed meanwhile, the server first gets the chance to recover.
+    /// Makes a request work without a fault again, and returns whether it had stopped working. An earlier fault may
+    /// have damaged the server, or a token in the request may have expired.
+    fn restore(&mut self, kind: usize) -> Result<bool, TestError> {
+        let Some(baseline) = self.baselines.get(&kind) else { return Ok(false) };
+        let (plan, exits) = (baseline.plan.clone(), baseline.first().exits.clone());
+        let is_refused = match self.runner.run(&plan) {
+            Ok(run) if run.exits == exits => return Ok(false),
+            Ok(run) => run.exits[0].response().is_some() && !run.exits[0].is_transient(),
+            Err(TestError::Untestable(_)) => false,
+            Err(error) => return Err(error),
+        };
+        let is_replayed = plan.start.as_ref().is_some_and(|start| start.goal.is_none());
+        let with_new_token = || self.reproduce(&self.subjects[kind], self.start(kind, Method::Tests));
+        let mut renewed = if is_refused && is_replayed { with_new_token()? } else { None };
+        if renewed.is_none() {
+            match self.server.recover(self.runner, &plan, &exits) {
+                Err(TestError::Untestable(_)) => renewed = with_new_token()?,
+                result => return result.map(|()| true),
+            }
+        }
+        match renewed {
+            Some(baseline) => _ = self.baselines.insert(kind, baseline),
+            None => self.give_up(kind),
+        }
+        Ok(true)
+    }
+
+    /// Runs a scenario. If it has no verdict because its request had stopped working, runs it once more.
+    fn attempt(
+        &mut self,
+        kind: usize,
+        test: impl Fn(&mut Self) -> Tested,
+    ) -> Result<((Verdict, Option<Run>), Duration), TestError> {
+        let once = |course: &mut Self| match course.baselines.contains_key(&kind).then(|| test(course)) {
+            None => Ok((
+                Verdict::new(Outcome::NotExercised, format!("Untested, because {NOT_REPEATABLE}.")),
+                None,
+            )),
+            Some(Err(TestError::Untestable(_))) => Ok((
+                Verdict::new(Outcome::CannotJudge, "The runs without a fault give different responses."),
+                None,
+            )),
+            Some(result) => result,
+        };
+        let (result, took) = timed(self.test.deadline(), || {
+            let (verdict, run) = once(self)?;
+            // The server must also be ready for the next scenario.
+            let is_stuck = run.as_ref().is_some_and(|run| {
+                run.has_timed_out()
+                    || run
+                        .retry
+                        .as_ref()
+                        .is_some_and(|it| !it.has_succeeded() && it.changes.changed_tables().is_empty())
+            });
+            let had_stopped = (is_stuck || !verdict.judged) && self.restore(kind)?;
+            if had_stopped && !verdict.judged { once(self) } else { Ok((verdict, run)) }
+        });
+        Ok((result?, took))
+    }
+
     fn record(
         &mut self,
         label: &Label,
-        kind: usize,
-        (mut result, took): (Tested, Duration),
+        (result, took): ((Verdict, Option<Run>), Duration),
     ) -> Result<(), TestError> {
-        if let Err(TestError::Untestable(text)) = &result {
-            let message =
-                format!("A run without the fault failed: {}", text.lines().next().unwrap_or_default());
-            if let Some(baseline) = self.baselines.get(&kind) {
-                self.server.recover(self.runner, &baseline.plan, &baseline.first().exits)?;
-            }
-            result = Ok((Verdict::new(Outcome::CannotJudge, message), None));
-        }
         self.test.report.secrets = self.server.secrets.lock().clone();
-        self.test.record(self.runner, label, (result, took))
-    }
-
-    fn test_faults(&mut self, priority: Priority) -> Result<(), TestError> {
-        for (kind, _, scenario) in Vec::from_iter(self.faults.extract_if(.., |(_, own, _)| *own == priority))
-        {
-            if self.test.is_selected(&scenario.label) {
-                if priority == Priority::Cluster && !self.test.is_out_of_time() {
-                    print_notice(&format!("Testing a fault of the cluster: {}.", scenario.label.title));
-                }
-                let baseline =
-                    RwLock::new(self.baselines.get_mut(&kind).expect("a scenario has control runs"));
-                let result = timed(self.test.deadline(), || test_scenario(self.runner, &baseline, &scenario));
-                self.record(&scenario.label, kind, result)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the state in which two recorded requests have not run, if there is one.
-    fn start_of(&self, [earlier, later]: [usize; 2]) -> Result<Option<Start>, TestError> {
-        let start = |index: usize| self.baselines.get(&self.subjects[index].kind)?.plan.start.clone();
-        let Some(start) = start(earlier) else {
-            return Ok(None);
-        };
-        let ([before, after], next) =
-            (&self.subjects[earlier].exchange.states, &self.subjects[later].exchange.states[0]);
-        let state = if earlier == later {
-            Some(start.state.clone())
-        } else if Arc::ptr_eq(after, next) {
-            Some(before.clone())
-        } else {
-            self.server.databases.save_without(next, [before, after], &self.subjects[earlier].tables)?
-        };
-        Ok(state.map(|state| Start { state, ..start }))
-    }
-
-    fn test_race(&mut self, Candidate { kinds, pairs, .. }: &Candidate) -> Result<(), TestError> {
-        let [one, other] = kinds.map(|kind| &self.subjects[kind]);
-        let (names, identity) = match pairs[0][0] == pairs[0][1] {
-            true => (format!("{} with itself", one.name()), one.identity.clone()),
-            false if one.name() == other.name() => {
-                (format!("{} with a later one", one.name()), format!("{}{}", one.identity, other.identity))
-            }
-            false => (
-                format!("{} with {}", one.name(), other.name()),
-                format!("{}{}", one.identity, other.identity),
-            ),
-        };
-        let label = Label::new(Fault::Race, self.runner.platform.mode(), &identity, &Writes::default(), "");
-        let label = Label { title: "Race".to_owned(), ..label.for_request(&names) };
-        if !self.runner.options.selects(Fault::Race) || !self.test.is_selected(&label) {
-            return Ok(());
-        }
-        let mut has_race = true;
-        let result = timed(self.test.deadline(), || {
-            print_notice(&format!("Racing {names}."));
-            for &pair in pairs.iter().take(PAIR_ATTEMPTS) {
-                let Some(start) = self.start_of(pair)? else { continue };
-                let plan = self.plan_for(&pair.map(|index| &self.subjects[index]), start);
-                if let Some((verdict, run)) = Pair::new(self.runner, plan).test()? {
-                    return Ok((verdict, Some(run)));
-                }
-            }
-            has_race = false;
-            Ok((
-                Verdict::new(
-                    Outcome::NotExercised,
-                    "The requests have no statements between which a race could happen.",
-                ),
-                None,
-            ))
-        });
-        if has_race || !self.runner.options.only.is_empty() {
-            self.record(&label, kinds[0], result)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// A stale read involves two requests, so the tests themselves judge it.
-    fn test_replica_lag(&mut self) -> Result<(), TestError> {
-        let mut label =
-            Label::new(Fault::ReplicaLag, self.runner.platform.mode(), "", &Writes::default(), "")
-                .for_request("The tests");
-        if !self.runner.options.selects(Fault::ReplicaLag) || !self.test.is_selected(&label) {
-            return Ok(());
-        }
-        let repeat = |lag| {
-            self.server.databases.reset(self.initial)?;
-            recording::repeat(self.runner, self.server, lag)
-        };
-        let result = timed(self.test.deadline(), || {
-            let (exit, last, output) = repeat(REPLICA_LAG)?;
-            let verdict = if exit == Exit::Success {
-                Verdict::new(Outcome::Passed, "")
-            } else if repeat(Duration::ZERO)?.0 != Exit::Success || repeat(REPLICA_LAG)?.0 == Exit::Success {
-                Verdict::new(Outcome::CannotJudge, "The tests do not give the same result twice.")
-            } else {
-                let text =
-                    format!("Stale read: the tests {} after {}.", exit.describe(), last.unwrap_or_default());
-                Verdict { output, ..Verdict::failed(Problem::StaleRead, text) }
-            };
-            Ok((verdict, None))
-        });
-        label.rule = Some(crate::scenarios::REPLICA_LAG_RULE.to_owned());
-        self.record(&label, usize::MAX, result)
+        self.test.record(self.runner, label, (Ok(result), took))
     }
 }

@@ -36,6 +36,8 @@ pub(super) struct Subject {
     pub(super) kind: usize,
     /// Identifies the kind in every recording.
     pub(super) identity: String,
+    /// Whether it is meant only to read. Some APIs write with GET, so that needs other methods in the tests.
+    pub(super) is_read: bool,
     /// Includes the bookkeeping.
     pub(super) all_changes: Changes,
     pub(super) bookkeeping: Arc<Bookkeeping>,
@@ -79,11 +81,15 @@ pub(super) fn subjects(
         let work = bookkeeping.map(|it| it.remove(before, after.clone(), period.clone()));
         Changes::between(before, work.as_ref().unwrap_or(after), false, *period.start())
     };
+    let uses_methods =
+        exchanges.iter().any(|it| !it.request.is_safe() && it.trace.commits().next().is_some());
+    let is_read = |exchange: &Exchange| uses_methods && exchange.request.is_safe();
     let is_same_route = |one: &Exchange, other: &Exchange| {
-        one.id.name == other.id.name || statements(&one.trace) == statements(&other.trace)
+        one.id.name == other.id.name
+            || one.request.has_method_of(&other.request) && statements(&one.trace) == statements(&other.trace)
     };
     let reads = Vec::from_iter(
-        (0..exchanges.len()).filter(|it| exchanges[*it].request.is_safe()).map(|it| (it, changes(it, None))),
+        (0..exchanges.len()).filter(|it| is_read(&exchanges[*it])).map(|it| (it, changes(it, None))),
     );
     let details = Vec::from_iter(exchanges.iter().enumerate().map(|(index, exchange)| {
         let mut bookkeeping = idle.clone();
@@ -109,7 +115,16 @@ pub(super) fn subjects(
             .map(|it| (it.kind, it.identity.clone()))
             .unwrap_or_else(|| (subjects.len(), format!("{} {}\n", exchange.id.name, exchange.id.ordinal)));
         let program = Program { invocation: Invocation::Request(exchange.request.clone()), writer: 0 };
-        subjects.push(Subject { exchange, program, kind, identity, all_changes, bookkeeping, tables });
+        subjects.push(Subject {
+            is_read: is_read(&exchange),
+            exchange,
+            program,
+            kind,
+            identity,
+            all_changes,
+            bookkeeping,
+            tables,
+        });
     }
     Ok(subjects)
 }
@@ -119,9 +134,7 @@ pub(super) fn writers(subjects: &[Subject]) -> Vec<usize> {
     let mut writers = Vec::from_iter(
         (0..subjects.len()).filter(|it| subjects[*it].kind == *it && !subjects[*it].tables.is_empty()),
     );
-    writers.sort_by_key(|index| {
-        (subjects[*index].exchange.request.is_safe(), Reverse(subjects[*index].tables.len()))
-    });
+    writers.sort_by_key(|index| (subjects[*index].is_read, Reverse(subjects[*index].tables.len())));
     writers
 }
 
@@ -144,10 +157,10 @@ pub(super) fn candidates(subjects: &[Subject]) -> Vec<Candidate> {
         // A refused request has not shown what it would write. A repeated one may be refused without an error.
         let has_refusal =
             response.is_failure() && !response.is_server_error() || is_repeated && other.tables.is_empty();
-        let are_writes = !one.exchange.request.is_safe() && !other.exchange.request.is_safe();
+        let are_writes = !one.is_read && !other.is_read;
         let is_mutual = || are_writes && footprints[later].affects(&footprints[earlier]);
         footprints[earlier].affects(&footprints[later])
-            && (has_refusal && (is_repeated || !one.exchange.request.is_safe()) || is_mutual())
+            && (has_refusal && (is_repeated || !one.is_read) || is_mutual())
     });
     pairs.sort_by_key(|&[earlier, later]| {
         (
@@ -173,12 +186,14 @@ pub(super) fn candidates(subjects: &[Subject]) -> Vec<Candidate> {
 pub(super) enum Priority {
     Commit,
     Cluster,
+    LastWrite,
+    Hang,
     Write,
     Rest,
 }
 
 /// Returns a request's fault scenarios. Unless `--scenarios` asks for more, it omits those that would repeat another:
-/// a lost connection before each write, most reads, and all but one fault in a transaction of bookkeeping. If each
+/// a lost connection before any write but the last, most reads, and all but one fault in a transaction of bookkeeping. If each
 /// run restarts the server, only the commits are tested.
 pub(super) fn faults(
     runner: &Runner<'_>,
@@ -205,6 +220,8 @@ pub(super) fn faults(
         BTreeSet::from_iter(checks.take(CHECKS_MAX).chain((last_commit..trace.steps.len()).find(is_read)));
     let is_exhaustive = !runner.options.scenarios.is_empty();
     let restarts_server = baseline.plan.start.as_ref().is_some_and(|start| start.restarts_server);
+    let is_last_write =
+        |scenario: &Scenario| trace.steps[scenario.step].statement() == scenario.label.writes.last();
     let prioritize = |scenario: Scenario| {
         let (step, fault) = (&trace.steps[scenario.step], scenario.label.fault);
         let statement = step.statement().or(step.place.as_ref()?.writes.last())?;
@@ -216,10 +233,16 @@ pub(super) fn faults(
         let is_on_work = scenario.evidence == Evidence::Data;
         let priority = match fault {
             Fault::ReplicaLag => return None,
+            Fault::Hang => is_main.then_some(Priority::Hang)?,
             _ if !fault.is_per_transaction() => is_main.then_some(Priority::Cluster)?,
             _ if !is_own => return None,
             Fault::LostCommit | Fault::LostReply | Fault::Conflict if is_on_work => Priority::Commit,
             _ if restarts_server && !is_exhaustive => return None,
+            Fault::Deadlock if is_on_work && is_last_write(&scenario) => Priority::LastWrite,
+            // A server that reconnects here would commit the end of a transaction without its start.
+            Fault::LostWrite if is_on_work && is_last_write(&scenario) && scenario.label.writes.len() > 1 => {
+                Priority::LastWrite
+            }
             Fault::Deadlock if is_on_work && statement.verb != Verb::Select => Priority::Write,
             Fault::LostCommit => Priority::Rest,
             Fault::LostRead if reads.contains(&scenario.step) => Priority::Rest,

@@ -2,7 +2,7 @@
 
 mod verdict;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crds::cluster::ClusterMode;
 
@@ -15,8 +15,11 @@ use crate::races::RIVAL_TIME_MARGIN;
 use crate::runner::{Action, Injection, Invocation, Run, RunPlan, Runner};
 use crate::verdict::{Outcome, Verdict};
 
-/// A finding must occur this many more times.
+/// A finding must occur this many more times if both requests succeed, because housekeeping could be the cause.
 const REPEATS: usize = 2;
+
+/// A request that takes this much longer than usual is stuck.
+const STALL_TIME: Duration = Duration::from_secs(10);
 
 /// The held request, and the position of its pause in the order that starts with it.
 #[derive(Clone, Copy)]
@@ -154,7 +157,7 @@ impl<'a> Pair<'a> {
         let run = self.runner.run(&RunPlan {
             programs: vec![self.plan.programs[held]],
             injection: Some(Injection { place, ordinal: serial.trace.ordinal(step), action }),
-            timeout: 5 * serial.duration + self.runner.options.recovery_timeout(),
+            timeout: 5 * serial.duration + STALL_TIME.min(self.runner.options.recovery_timeout()),
             has_one_writer,
             ..self.plan.clone()
         })?;
@@ -165,12 +168,17 @@ impl<'a> Pair<'a> {
     /// Adds control runs and repeats the race, and returns the first verdict that is no finding.
     fn confirm(&mut self, pause: Pause, has_one_writer: bool, run: &Run) -> Result<Verdict, TestError> {
         let mut verdict = self.judge(pause.held, has_one_writer, run)?;
+        if let Some(server) = self.runner.server.filter(|_| run.has_timed_out()) {
+            let serial = self.serial(pause.held);
+            server.recover(self.runner, &serial.plan, &serial.first().exits)?;
+        }
         while verdict.is_finding() && self.orders.iter().any(|(_, baseline)| !baseline.is_complete()) {
             let incomplete = self.orders.iter_mut().filter(|(_, baseline)| !baseline.is_complete());
             incomplete.into_iter().try_for_each(|(_, baseline)| baseline.add_control())?;
             verdict = self.judge(pause.held, has_one_writer, run)?;
         }
-        for _ in 0..if verdict.is_finding() { REPEATS } else { 0 } {
+        let repeats = if run.has_succeeded() { REPEATS } else { 1 };
+        for _ in (0..repeats).filter(|_| verdict.is_finding()) {
             let (repeated, _) = self.race(pause, has_one_writer)?;
             if !repeated.is_finding() {
                 return Ok(repeated);

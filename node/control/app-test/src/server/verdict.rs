@@ -32,9 +32,9 @@ impl Baseline<'_> {
 
 /// The verdict for a request that gets no answer because its server hangs or exits.
 pub(super) fn unavailable(run: &Run) -> Option<Verdict> {
-    let exit = run.exits.iter().find(|exit| matches!(exit, Exit::Timeout | Exit::ServerExit(_)))?;
+    let exit = run.exits.iter().find(|exit| matches!(exit, Exit::Timeout | Exit::Crash(_)))?;
     Some(match exit {
-        Exit::ServerExit(text) => Verdict::failed(Problem::NoRecovery, format!("Crash: the server {text}.")),
+        Exit::Crash(text) => Verdict::failed(Problem::NoRecovery, format!("Crash: the server {text}.")),
         _ => Verdict::failed(
             Problem::NoRecovery,
             format!("No recovery: the request got no response for {} s.", run.duration.as_secs()),
@@ -126,7 +126,8 @@ impl Judge<'_> {
     ) -> Verdict {
         let (answer, second_answer) = (self.run.exits[0].describe(), retry.exits[0].describe());
         let is_complete = self.extent(retry, retried) == Extent::All;
-        let is_repeated = retried.has_extra_rows() || extent == Extent::All && !is_complete;
+        let is_refused = !retry.has_succeeded() && !retry.exits[0].is_transient();
+        let is_repeated = !is_refused && (retried.has_extra_rows() || extent == Extent::All && !is_complete);
         let failed = |problem, text| Verdict { depends_on_baseline: true, ..Verdict::failed(problem, text) };
         let verdict = match extent {
             Extent::Nothing if is_complete => Verdict::matching(retried),
@@ -153,6 +154,8 @@ impl Judge<'_> {
                     format!("Applied twice on a retry: it {answer} after its commit, then {second_answer}");
                 Verdict::wrong_data(Problem::AppliedTwiceOnRetry, &label, retried)
             }
+            // What a server does when it refuses the retry, such as revoking a token, is its own choice.
+            Extent::All if fault == Fault::LostReply => Verdict::matching(comparison),
             Extent::Part => {
                 let changed =
                     Vec::from_iter(self.run.changes.changed_tables().into_iter().map(|name| name.table));
@@ -163,7 +166,7 @@ impl Judge<'_> {
                 Verdict::wrong_data(Problem::HalfApplied, &label, comparison)
             }
             Extent::All => {
-                let repeats = if is_complete { "" } else { " A retry applies it twice." };
+                let repeats = if is_repeated { " A retry applies it twice." } else { "" };
                 failed(
                     Problem::FailedButApplied,
                     format!(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hyper::StatusCode;
 use node_error_codes::{
     ER_CON_COUNT_ERROR, ER_CONNECT_TO_FOREIGN_DATA_SOURCE, ER_DUP_ENTRY, ER_LOCK_DEADLOCK,
 };
@@ -32,6 +33,8 @@ struct Answer<'a> {
     exit: &'a Exit,
     /// Whether it is the response that the request gets if it goes first, and if it goes second.
     resembles: [bool; 2],
+    /// Whether it is a failure that the request gets in neither position.
+    is_new_failure: bool,
 }
 
 impl Answer<'_> {
@@ -47,8 +50,13 @@ impl Answer<'_> {
         self.is_unusual() || !self.exit.is_success()
     }
 
-    fn is_server_error(&self) -> bool {
-        self.is_unusual() && self.exit.is_transient()
+    /// A refusal such as 409 is a proper answer to a race, but another one may only pass on an error of the database.
+    fn is_server_error(&self, run: &Run) -> bool {
+        let has_database_error =
+            || errors(run).iter().any(|code| [ER_DUP_ENTRY, ER_LOCK_DEADLOCK].contains(code));
+        let is_conflict =
+            self.exit.response().is_some_and(|response| response.status == StatusCode::CONFLICT);
+        self.is_new_failure && (self.exit.is_transient() || !is_conflict && has_database_error())
     }
 }
 
@@ -78,22 +86,25 @@ impl<'a> Pair<'a> {
         let answers = [0, 1].map(|request| {
             let exit = &run.exits[usize::from(request != held)];
             let meanings = [self.serial(request).meaning(0, exit), self.serial(1 - request).meaning(1, exit)];
-            Answer { exit, resembles: meanings.map(|meaning| meaning == Meaning::Same) }
+            Answer {
+                exit,
+                resembles: meanings.map(|meaning| meaning == Meaning::Same),
+                is_new_failure: meanings == [Meaning::Failure; 2],
+            }
         });
         for request in (0..2).filter(|request| answers[1 - request].may_have_no_effect()) {
             self.learn(&[request])?;
         }
         let (baseline, fits, comparison) = self.nearest_order(&answers, run);
         let (anomaly, fix) = diagnose(run, &comparison);
-        let has_server_error = answers.iter().any(Answer::is_server_error);
+        let has_server_error = answers.iter().any(|answer| answer.is_server_error(run));
         let is_untouched =
             answers.iter().all(Answer::may_have_no_effect) && run.changes.changed_tables().is_empty();
         let is_right = comparison.differences.is_empty() || is_untouched;
-        let is_idempotent = self.requests().iter().all(|request| request.is_idempotent_write());
-        let verdict = if !(fits
-            || answers.iter().any(Answer::may_have_no_effect)
-            || is_idempotent && is_right)
-        {
+        let [one, other] = self.requests();
+        let may_repeat = std::ptr::eq(one, other) && one.is_idempotent_write() && is_right;
+        let are_accepted = answers.iter().all(|answer| answer.resembles[0] && !answer.may_have_no_effect());
+        let verdict = if !fits && are_accepted && !may_repeat {
             self.both_accepted(held, run).with_rows(&comparison)
         } else if !is_right && has_server_error {
             let label = format!("Half applied in a race: {}", describe_answers(run));
