@@ -261,12 +261,12 @@ fn error_excuses_missing_work_but_not_half_of_it() {
     );
     let script = format!("sh sql '{debit}; {credit}; INSERT INTO t (n) VALUES (5)'");
     let (code, results, report) = running.test(&options, &script);
-    assert_eq!((code, results.as_str()), (Some(1), "unhandled-error half-applied unhandled-error"));
-    assert_eq!(Vec::from_iter(members(&report, "scenarios").map(|one| &one["judged"])), [true, true, false]);
+    assert_eq!((code, results.as_str()), (Some(1), "unhandled-error unhandled-error half-applied"));
+    assert_eq!(Vec::from_iter(members(&report, "scenarios").map(|one| &one["judged"])), [false, true, true]);
     let check = "--check=SELECT balance = (SELECT COALESCE(SUM(n), 0) FROM t) FROM accounts WHERE id = 2";
     let (code, results, _) = running
         .test(&format!("{options} | {check}"), &format!("sh sql '{credit}; INSERT INTO t (n) VALUES (5)'"));
-    assert_eq!((code, results.as_str()), (Some(1), "unhandled-error failed-check"));
+    assert_eq!((code, results.as_str()), (Some(1), "failed-check unhandled-error"));
     let (code, results, _) =
         running.test(&format!("{options} | --retry"), &format!("sh sql 'BEGIN; {debit}; {credit}; COMMIT'"));
     assert_eq!((code, results.as_str()), (Some(0), "passed passed"));

@@ -13,7 +13,7 @@ use crate::harness::{PlaygroundFixture, TestManifest, borealis_node, members, na
 /// The second cart is created after the first has used the coupon.
 const TESTS: &str = r#"post() {
   exec 3<>"/dev/tcp/127.0.0.1/${SERVER_URL##*:}"
-  printf 'POST /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=secret-value\r\n\r\n' "$1" >&3
+  printf 'POST /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=%s\r\n\r\n' "$1" "$COOKIE" >&3
   read -r _ status _ <&3 && [ "$status" = "$2" ]
 }
 post cart/1 200 && post redeem/1 200 && post cart/2 200 && post redeem/2 409 && post book/7 200"#;
@@ -35,7 +35,8 @@ fn answer(database: OptsBuilder, path: &str) -> mysql::Result<u16> {
             }
             sql.query_drop("SAVEPOINT a")?;
             sql.exec_drop("UPDATE carts SET coupon = 'secret-value' WHERE id = ?", (id,))?;
-            sql.query_drop("RELEASE SAVEPOINT a; COMMIT")?;
+            sql.query_drop("RELEASE SAVEPOINT a")?;
+            sql.query_drop("COMMIT")?;
         }
         _ => sql.query_drop(
             "INSERT INTO bookings (room) SELECT 7 WHERE NOT EXISTS (SELECT 1 FROM bookings WHERE room = 7)",
@@ -89,6 +90,7 @@ fn races_are_found_on_one_writer_and_on_two_and_the_data_is_restored() {
         for instance in members(&status, "instances") {
             command.args(["--url", &format!("mysql://admin@127.0.0.1:{}/app", instance["port"])]);
         }
+        command.env("COOKIE", "secret-value");
         command.env("MYSQL_PWD", status["credentials"]["password"].as_str().expect("a password"));
         let output =
             command.args(["--", "bash", "-c", TESTS]).stdin(Stdio::null()).output().expect("it starts");
@@ -113,6 +115,7 @@ fn races_are_found_on_one_writer_and_on_two_and_the_data_is_restored() {
         ["POST /book/{id} with itself", null, true]
     ]);
     assert_eq!((code, json!(findings)), (Some(1), expected), "{text}");
+    assert!(text.contains("On two writers they conflict at carts (id=1), and one fails."), "{text}");
     assert!(text.contains("coupon='***'") && !text.contains("secret-value"), "{text}");
     run(&mut admin, "SET aurora_mm_session_consistency_level = 'REGIONAL_RAW'");
     let left = "SELECT COUNT(*) + (SELECT COUNT(*) FROM carts) FROM information_schema.schemata WHERE schema_name LIKE '%test_state%'";

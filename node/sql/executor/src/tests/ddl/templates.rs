@@ -76,9 +76,10 @@ fn the_reads_of_a_reset_do_not_depend_on_the_unchanged_tables() {
 fn a_failed_reset_changes_nothing_and_can_be_repeated() {
     let server = TestServer::new();
     let mut client = copy_of(&server, SHOP);
-    client.run("DELETE FROM a WHERE id = 1; CREATE TABLE c (n INT)");
+    client.run("DELETE FROM a WHERE id = 1");
     server.store.inject_conflicts(1);
-    client.run("RESET DATABASE work; DELETE FROM a WHERE id = 2");
+    // No table is dropped before the failure, because the garbage collector's commit could get it.
+    client.run("RESET DATABASE work; DELETE FROM a WHERE id = 2; CREATE TABLE c (n INT)");
     server.store.fail_next_commit(StoreError::Unavailable { reason: "no quorum".to_owned() }, false);
     assert_eq!(client.error("RESET DATABASE work").0, 1030);
     assert_eq!(client.rows("TABLE b"), "1");
