@@ -231,7 +231,7 @@ verdicts() {
   expect "orders: the naive variant fails" verdicts_are orders 1 'missing-timeout no-other-writer' \
     --scenarios lost-reply,writer-loss,hang --recovery-timeout 10
   expect "orders: a killed test leaves no fault" verdicts_leave_no_fault
-  expect "orders: the naive variant's API fails" verdicts_of_server naive 1 'missing-timeout no-other-writer'
+  expect "orders: the naive variant's API fails" verdicts_of_server naive 1 'dead-connection missing-timeout no-other-writer'
   application_delete
   expect "orders: the correct variant runs" application_deploy correct orders 'orders on orders-0 orders-1 orders-2,'
   expect "orders: the correct variant passes" verdicts_are orders 0 ''

@@ -16,7 +16,7 @@ JUDGED_SHARE_MIN = 0.9
 
 
 def check(application: str) -> bool:
-    program = [sys.executable, HERE / "journey.py", application]
+    program = [sys.executable, str(HERE / "journey.py"), application]
     subprocess.run([*program, "install"], check=True)
     began = time.monotonic()
     # A busy host must not skip scenarios.
@@ -26,8 +26,12 @@ def check(application: str) -> bool:
     scenarios = report["scenarios"]
     judged = sum(one["judged"] for one in scenarios)
     found = {f"{one['problem']}: {one['request']}" for one in scenarios if one["problem"]}
-    is_right = not report["error"] and found == set(EXPECTED[application]) and judged >= JUDGED_SHARE_MIN * len(scenarios)
-    summary = f"{judged} of {len(scenarios)} scenarios judged, {len(report.get('findings', []))} findings, {seconds:.0f} s"
+    is_right = (
+        not report["error"] and found == set(EXPECTED[application]) and judged >= JUDGED_SHARE_MIN * len(scenarios)
+    )
+    summary = (
+        f"{judged} of {len(scenarios)} scenarios judged, {len(report.get('findings', []))} findings, {seconds:.0f} s"
+    )
     print(f"{'ok' if is_right else 'FAIL':6}{application}: {summary}", flush=True)
     if not is_right:
         print(run.stderr, f"Unexpected or missing: {sorted(found ^ set(EXPECTED[application]))}", sep="\n")

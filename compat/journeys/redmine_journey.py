@@ -76,7 +76,11 @@ def test() -> None:
     activity = find_id(client, "/enumerations/time_entry_activities.json", "Development")
     time_entry = {"issue_id": issue_id, "hours": 1.5, "activity_id": activity, "comments": "Debugging"}
     client.request("POST", "/time_entries.json", {"time_entry": time_entry}, status=201)
-    resolution = {"status_id": find_id(client, "/issue_statuses.json", "Resolved"), "done_ratio": 100, "notes": "Fixed."}
+    resolution = {
+        "status_id": find_id(client, "/issue_statuses.json", "Resolved"),
+        "done_ratio": 100,
+        "notes": "Fixed.",
+    }
     client.request("PUT", f"/issues/{issue_id}.json", {"issue": resolution}, status=204)
 
     stored = client.request("GET", f"/issues/{issue_id}.json?include=journals")["issue"]

@@ -97,22 +97,30 @@ def check_server(variant: str, mode: str, expected: set[str]) -> bool:
     options += ["--scenarios", "race,conflict"] if mode == "multi-master" else []
     with tempfile.TemporaryDirectory() as kept:
         options += ["--recovery-timeout", "5", "--keep", kept, "-o", "json", "--", *program, "test", variant]
-        run = subprocess.run([NODE, "playground", "test", *options], cwd=HERE, capture_output=True, text=True, check=False)
+        run = subprocess.run(
+            [NODE, "playground", "test", *options], cwd=HERE, capture_output=True, text=True, check=False
+        )
         texts = [run.stdout, run.stderr, *(file.read_text() for file in Path(kept).rglob("*.log"))]
     results = json.loads(run.stdout)["scenarios"]
     found = {f"{one['problem']}: {one['request']}" for one in results if one["problem"]}
     is_right = (run.returncode, found) == (int(bool(expected)), expected) and all(one["judged"] for one in results)
     is_right &= not any("token-of-the-customer" in text for text in texts)
-    print(f"{'ok' if is_right else 'FAIL':6}{variant} server, {mode}: {len(results)} scenarios in {time.monotonic() - began:.0f} s")
+    print(
+        f"{'ok' if is_right else 'FAIL':6}{variant} server, {mode}: {len(results)} scenarios in {time.monotonic() - began:.0f} s"
+    )
     if not is_right:
         print(run.stderr, f"Unexpected or missing: {found ^ expected}", sep="\n")
     return is_right
 
 
 def check_servers() -> list[bool]:
-    on_writers = {one for one in SERVER_FINDINGS if one.startswith(("race", "half", "silently"))} | SEVERAL_WRITERS_FINDINGS
+    on_writers = {
+        one for one in SERVER_FINDINGS if one.startswith(("race", "half", "silently"))
+    } | SEVERAL_WRITERS_FINDINGS
     modes = {"single-master": SERVER_FINDINGS, "multi-master": on_writers}
-    return [check_server("buggy", *case) for case in modes.items()] + [check_server("fixed", mode, set()) for mode in modes]
+    return [check_server("buggy", *case) for case in modes.items()] + [
+        check_server("fixed", mode, set()) for mode in modes
+    ]
 
 
 def has_expected_outcome(result: dict[str, Any]) -> bool:

@@ -7,10 +7,9 @@ import contextlib
 import json
 import os
 import sys
-import urllib.error
-import urllib.request
 import uuid
 from collections.abc import Callable, Iterator
+from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -19,7 +18,7 @@ from pymysql.cursors import Cursor
 
 IS_FIXED = sys.argv[2] == "fixed"
 LOCK = " FOR UPDATE" if IS_FIXED else ""
-TOKEN = "token-of-the-customer"
+BEARER = "token-of-the-customer"
 DEADLOCK, DUPLICATE_KEY = 1213, 1062
 Body = dict[str, Any]
 Answer = tuple[int, Body]
@@ -44,7 +43,7 @@ def transaction() -> Iterator[Cursor]:
 
 def run(statement: str, *values: object) -> int:
     with transaction() as sql:
-        return sql.execute(statement, values)
+        return int(sql.execute(statement, values))
 
 
 def is_new(sql: Cursor, body: Body) -> bool:
@@ -53,7 +52,7 @@ def is_new(sql: Cursor, body: Body) -> bool:
 
 
 def create_cart(body: Body) -> Answer:
-    run("INSERT IGNORE INTO carts (id, token) VALUES (%s, %s)", body["cart"], TOKEN)
+    run("INSERT IGNORE INTO carts (id, token) VALUES (%s, %s)", body["cart"], BEARER)
     return 201, {}
 
 
@@ -77,7 +76,9 @@ def book(body: Body) -> Answer:
 
 
 def transfer(body: Body) -> Answer:
-    debit, credit = (f"UPDATE wallets SET balance = balance {change}" for change in ("- 5 WHERE id = 1", "+ 5 WHERE id = 2"))
+    debit, credit = (
+        f"UPDATE wallets SET balance = balance {change}" for change in ("- 5 WHERE id = 1", "+ 5 WHERE id = 2")
+    )
     if not IS_FIXED:
         return 200, {"rows": run(debit) + run(credit)}
     with transaction() as sql:
@@ -127,7 +128,7 @@ def answer(path: str, body: Body) -> Answer:
             run("INSERT INTO visits (path) VALUES (%s)", path)
             return ROUTES[path](body)
         except pymysql.Error as error:
-            print(f"{path} with {TOKEN}: {error}", flush=True)
+            print(f"{path} with {BEARER}: {error}", flush=True)
             if not (IS_FIXED and error.args[0] in {DEADLOCK, DUPLICATE_KEY}):
                 break
     return 500, {"error": "database"}
@@ -146,11 +147,11 @@ class Handler(BaseHTTPRequestHandler):
 
 
 def send(path: str, expected: int, method: str = "POST", **body: str) -> Any:
-    data, headers = json.dumps({"id": uuid.uuid4().hex, **body}).encode(), {"Authorization": f"Bearer {TOKEN}"}
-    try:
-        response = urllib.request.urlopen(urllib.request.Request(os.environ["SERVER_URL"] + path, data, headers, method=method))
-    except urllib.error.HTTPError as error:
-        response = error
+    connection = HTTPConnection(os.environ["SERVER_URL"].removeprefix("http://"))
+    connection.request(
+        method, path, json.dumps({"id": uuid.uuid4().hex, **body}), {"Authorization": f"Bearer {BEARER}"}
+    )
+    response = connection.getresponse()
     if response.status != expected:
         sys.exit(f"{path} answered {response.status}")
     return json.load(response)
