@@ -11,7 +11,7 @@ use crate::Address;
 use crate::scenarios::Fault;
 
 /// Leaves time for the last scenario within five minutes.
-const SERVER_TIME_LIMIT_SECONDS: u32 = 280;
+const SERVER_TIME_LIMIT_SECONDS: u32 = 260;
 
 #[derive(Args, Debug)]
 pub struct TestOptions {
@@ -47,7 +47,7 @@ pub struct TestOptions {
     /// How many kinds of transaction to test, starting with the most frequent.
     #[arg(long, value_name = "N", default_value_t = 20)]
     pub(crate) max_transactions: usize,
-    /// Start no scenario after this time. The report lists the skipped ones. Default: 280 for a server.
+    /// Start no scenario after this time. The report lists the skipped ones. Default: 260 for a server.
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u32).range(1..))]
     time_limit: Option<u32>,
     /// How long the program may take to recover from a fault or to give up a hung connection.

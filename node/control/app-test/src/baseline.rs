@@ -7,7 +7,7 @@ use node_fault_rules::trace::{TraceEvent, Verb};
 use node_sql_types::schema::TableName;
 
 use crate::TestError;
-use crate::data::Column;
+use crate::data::{CheckResult, Column};
 use crate::expected::{CONCURRENT_CONTROLS, Expected, Learning, is_named};
 use crate::runner::{Program, Run, RunPlan, Runner};
 use crate::scheduler::Order;
@@ -206,16 +206,19 @@ impl<'a> Baseline<'a> {
     }
 
     pub(crate) fn require_check(&self, check: usize) -> Result<(), TestError> {
-        let Some(result) = self.runs.iter().map(|run| &run.checks[check]).find(|result| **result != Ok(true))
-        else {
-            return Ok(());
-        };
-        let state = result.as_ref().map_or_else(
-            |error| format!("is invalid ({error})"),
-            |_| "is false without any fault".to_owned(),
-        );
-        Err(TestError::Untestable(format!("this --check {state}: {}", self.runner.options.checks[check])))
+        self.runs
+            .iter()
+            .try_for_each(|run| require_true(&run.checks[check], &self.runner.options.checks[check]))
     }
+}
+
+pub(crate) fn require_true(result: &CheckResult, check: &str) -> Result<(), TestError> {
+    let state = match result {
+        Ok(true) => return Ok(()),
+        Ok(false) => "is false without any fault".to_owned(),
+        Err(error) => format!("is invalid ({error})"),
+    };
+    Err(TestError::Untestable(format!("this --check {state}: {check}")))
 }
 
 /// Refuses a value of an option that names none of these tables.

@@ -68,7 +68,12 @@ pub(crate) fn test_scenario(
         };
         match runner.server {
             _ if fault.is_per_transaction() => {}
-            Some(server) => server.recover(runner, &control, &exits)?,
+            Some(server) => {
+                if stale.is_some() || fault == Fault::Failover && !run.has_succeeded() {
+                    server.reconnect(runner)?;
+                }
+                server.recover(runner, &control, &exits)?;
+            }
             // The application's first request after such a fault may still meet a dead connection.
             None if !runner.is_temporary() && runner.has_command() => _ = runner.run(&control)?,
             None => {}

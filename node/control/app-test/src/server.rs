@@ -37,7 +37,7 @@ use crate::{Cluster, TestError};
 
 /// How often a client repeats a request that has failed without an effect. A pool may have several dead connections.
 const RETRIES_AFTER_CLEAN_FAILURE: usize = 2;
-
+const RUNS_AFTER_RECOVERY: usize = 3;
 /// Some pools check only the connections that have been idle for half a second.
 const POOL_IDLE_TIME: Duration = Duration::from_secs(1);
 
@@ -153,6 +153,15 @@ impl Server<'_> {
         Ok(execution)
     }
 
+    /// Ends the connections that a server has kept although they no longer work.
+    pub(crate) fn reconnect(&self, runner: &Runner<'_>) -> Result<(), TestError> {
+        self.restart(runner).map(|has_restarted| {
+            if !has_restarted {
+                self.databases.close_clients()
+            }
+        })
+    }
+
     /// Makes the server answer as in `control` again, after a fault that it may not have recovered from.
     pub(crate) fn recover(
         &self,
@@ -162,11 +171,16 @@ impl Server<'_> {
     ) -> Result<(), TestError> {
         let deadline = Instant::now() + runner.options.recovery_timeout() + runner.platform.failover_delay();
         for attempt in 0.. {
-            let is_refused = match self.run(runner, control) {
-                Ok(run) if run.exits == exits => return Ok(()),
-                Ok(run) => run.exits[0].response().is_some() && !run.exits[0].is_transient(),
-                Err(TestError::Untestable(_)) => false,
-                Err(error) => return Err(error),
+            // After a failure, another of the server's workers may still have a dead connection.
+            let runs = if attempt == 0 { 1 } else { RUNS_AFTER_RECOVERY };
+            let failure = (0..runs)
+                .map(|_| self.run(runner, control))
+                .find(|run| !run.as_ref().is_ok_and(|it| it.exits == exits));
+            let is_refused = match failure {
+                None => return Ok(()),
+                Some(Ok(run)) => run.exits[0].response().is_some() && !run.exits[0].is_transient(),
+                Some(Err(TestError::Untestable(_))) => false,
+                Some(Err(error)) => return Err(error),
             };
             match attempt {
                 0 => self.databases.close_clients(),

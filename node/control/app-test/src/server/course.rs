@@ -3,26 +3,26 @@
 mod faults;
 mod races;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use node_locks::Mutex;
-use node_sql_types::schema::TableName;
 
 use super::bookkeeping::{Bookkeeping, hot_rows};
 use super::plan::{self, Candidate, Priority, Subject};
 use super::process::{ServerProcess, free_address, is_listening};
 use super::states::{Databases, State};
 use super::{Server, Start, recording};
-use crate::baseline::{Baseline, require_known_names};
+use crate::baseline::{Baseline, require_known_names, require_true};
 use crate::changes::Changes;
+use crate::data::Data;
 use crate::http::{Meaning, Proxy, Secrets};
 use crate::report::print_notice;
 use crate::runner::{Run, RunPlan, Runner};
 use crate::scenarios::{Label, Scenario};
 use crate::session::{Tested, timed};
-use crate::verdict::{Outcome, Verdict};
+use crate::verdict::{Outcome, Problem, Verdict};
 use crate::{Test, TestError};
 
 /// `runner` has no server yet.
@@ -58,24 +58,18 @@ pub(crate) fn test(test: &mut Test<'_>, runner: Runner<'_>) -> Result<(), TestEr
     };
     let runner = Runner { server: Some(&server), ..runner };
     server.restart(&runner)?;
-    let (polls, states, idle) = recording::watch_idle_server(&runner, &server)?;
-    server.polls.get_or_init(|| polls);
-    let result = conduct(test, &runner, &server, &states, &idle.written_tables());
+    let result = conduct(test, &runner, &server);
     drop(server.process.lock().take());
-    if platform.is_temporary() { result } else { result.and(server.databases.finish(&states[1])) }
+    if platform.is_temporary() { result } else { result.and(server.databases.finish()) }
 }
 
-/// `states` are those before and after watching the idle server, which has written `idle_tables`.
-fn conduct(
-    test: &mut Test<'_>,
-    runner: &Runner<'_>,
-    server: &Server<'_>,
-    states: &[Arc<State>; 2],
-    idle_tables: &BTreeSet<TableName>,
-) -> Result<(), TestError> {
+fn conduct(test: &mut Test<'_>, runner: &Runner<'_>, server: &Server<'_>) -> Result<(), TestError> {
+    let (polls, states, idle) = recording::watch_idle_server(runner, server)?;
+    server.polls.get_or_init(|| polls);
     print_notice(&format!("Recording the tests' requests through {}.", server.url()));
     let recording = recording::record(runner, server, &states[1])?;
-    let (definitions, names) = (server.databases.read()?.tables, &server.databases.names);
+    let (Data { tables: definitions, checks }, names) = (server.databases.read()?, &server.databases.names);
+    checks.iter().zip(&runner.options.checks).try_for_each(|(result, check)| require_true(result, check))?;
     let columns = definitions.iter().map(|(name, table)| (name, &table.columns[..]));
     require_known_names("--ignore", &runner.options.ignore, columns.clone(), true)?;
     require_known_names("--compare", &runner.options.server.compare, columns, false)?;
@@ -87,10 +81,10 @@ fn conduct(
         );
         return Err(TestError::Untestable(text));
     }
-    let read = |state| server.databases.read_saved(state, &definitions, idle_tables);
-    let mut idle = Bookkeeping::default();
-    idle.add(&Changes::between(&read(&states[0])?, &read(&states[1])?, false, jiff::Timestamp::now()));
-    let subjects = plan::subjects(runner, server, recording.exchanges, &idle, &definitions)?;
+    let read = |state| server.databases.read_saved(state, &definitions, &idle.written_tables());
+    let mut bookkeeping = Bookkeeping::default();
+    bookkeeping.add(&Changes::between(&read(&states[0])?, &read(&states[1])?, false, jiff::Timestamp::now()));
+    let subjects = plan::subjects(runner, server, recording.exchanges, &bookkeeping, &definitions)?;
     let writers = plan::writers(&subjects);
     let summary = test.report.server.get_or_insert_default();
     summary.untested.extend(recording.untested.into_iter().map(|(name, reason)| (name, reason.to_owned())));
@@ -138,6 +132,16 @@ enum Method {
     Tests,
     /// The server also restarts before them.
     Restart,
+}
+
+/// What a request needed to work without a fault again.
+#[derive(Clone, Copy, PartialEq)]
+enum Remedy {
+    Nothing,
+    /// The test has closed the server's connections, or has restarted it.
+    Recovery,
+    /// It now comes from another run of the tests, or is no longer tested.
+    Replacement,
 }
 
 struct Course<'a, 't> {
@@ -274,13 +278,13 @@ impl<'a> Course<'a, '_> {
         self.baselines.remove(&kind);
     }
 
-    /// Makes a request work without a fault again, and returns whether it had stopped working. An earlier fault may
-    /// have damaged the server, or a token in the request may have expired.
-    fn restore(&mut self, kind: usize) -> Result<bool, TestError> {
-        let Some(baseline) = self.baselines.get(&kind) else { return Ok(false) };
+    /// Makes a request work without a fault again. An earlier fault may have damaged the server, or a token in the
+    /// request may have expired.
+    fn restore(&mut self, kind: usize) -> Result<Remedy, TestError> {
+        let Some(baseline) = self.baselines.get(&kind) else { return Ok(Remedy::Nothing) };
         let (plan, exits) = (baseline.plan.clone(), baseline.first().exits.clone());
         let is_refused = match self.runner.run(&plan) {
-            Ok(run) if run.exits == exits => return Ok(false),
+            Ok(run) if run.exits == exits => return Ok(Remedy::Nothing),
             Ok(run) => run.exits[0].response().is_some() && !run.exits[0].is_transient(),
             Err(TestError::Untestable(_)) => false,
             Err(error) => return Err(error),
@@ -291,17 +295,17 @@ impl<'a> Course<'a, '_> {
         if renewed.is_none() {
             match self.server.recover(self.runner, &plan, &exits) {
                 Err(TestError::Untestable(_)) => renewed = with_new_token()?,
-                result => return result.map(|()| true),
+                result => return result.map(|()| Remedy::Recovery),
             }
         }
         match renewed {
             Some(baseline) => _ = self.baselines.insert(kind, baseline),
             None => self.give_up(kind),
         }
-        Ok(true)
+        Ok(Remedy::Replacement)
     }
 
-    /// Runs a scenario. If it has no verdict because its request had stopped working, runs it once more.
+    /// Runs a scenario. If its request has stopped working, runs it once more, to see whether the fault is the cause.
     fn attempt(
         &mut self,
         kind: usize,
@@ -318,18 +322,33 @@ impl<'a> Course<'a, '_> {
             )),
             Some(result) => result,
         };
+        // The server must also be ready for the next scenario.
+        let once_and_restore = |course: &mut Self| {
+            let (verdict, run) = once(course)?;
+            let is_refused =
+                |retry: &Run| !retry.has_succeeded() && retry.changes.changed_tables().is_empty();
+            let is_stuck = run
+                .as_ref()
+                .is_some_and(|run| run.has_timed_out() || run.retry.as_deref().is_some_and(is_refused));
+            let remedy = if is_stuck || !verdict.judged { course.restore(kind)? } else { Remedy::Nothing };
+            Ok::<_, TestError>((verdict, run, remedy))
+        };
         let (result, took) = timed(self.test.deadline(), || {
-            let (verdict, run) = once(self)?;
-            // The server must also be ready for the next scenario.
-            let is_stuck = run.as_ref().is_some_and(|run| {
-                run.has_timed_out()
-                    || run
-                        .retry
-                        .as_ref()
-                        .is_some_and(|it| !it.has_succeeded() && it.changes.changed_tables().is_empty())
-            });
-            let had_stopped = (is_stuck || !verdict.judged) && self.restore(kind)?;
-            if had_stopped && !verdict.judged { once(self) } else { Ok((verdict, run)) }
+            let (first, run, remedy) = once_and_restore(self)?;
+            if remedy == Remedy::Nothing || first.is_finding() {
+                return Ok((first, run));
+            }
+            let (verdict, run, remedy) = once_and_restore(self)?;
+            let is_damaged = remedy == Remedy::Recovery
+                && [&first, &verdict].iter().all(|it| it.outcome == Outcome::Passed);
+            let Some(retry) = run.as_ref().and_then(|run| run.retry.as_ref()).filter(|_| is_damaged) else {
+                return Ok((verdict, run));
+            };
+            let text = format!(
+                "No recovery: after the fault, the server still {} to requests without one.",
+                retry.describe_exit()
+            );
+            Ok((Verdict::failed(Problem::NoRecovery, text), run))
         });
         Ok((result?, took))
     }

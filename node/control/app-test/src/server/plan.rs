@@ -244,6 +244,10 @@ pub(super) fn faults(
                 Priority::LastWrite
             }
             Fault::Deadlock if is_on_work && statement.verb != Verb::Select => Priority::Write,
+            // All requests share their first read, which usually authenticates them.
+            Fault::LostRead if is_main && Some(scenario.step) == (0..last_commit).find(is_read) => {
+                Priority::Commit
+            }
             Fault::LostCommit => Priority::Rest,
             Fault::LostRead if reads.contains(&scenario.step) => Priority::Rest,
             _ => is_exhaustive.then_some(Priority::Rest)?,

@@ -43,6 +43,7 @@ pub(super) struct Databases<'a> {
     session: Mutex<Option<Conn>>,
     states: Mutex<Vec<Arc<State>>>,
     saves: AtomicUsize,
+    first: OnceLock<Arc<State>>,
 }
 
 impl<'a> Databases<'a> {
@@ -62,6 +63,7 @@ impl<'a> Databases<'a> {
             session: Mutex::default(),
             states: Mutex::default(),
             saves: AtomicUsize::new(0),
+            first: OnceLock::new(),
         };
         let all = databases.on_writer(data::list_databases)?;
         if let Some(name) = names.iter().find(|name| !all.contains(name)) {
@@ -69,14 +71,13 @@ impl<'a> Databases<'a> {
                 "--reset-database {name} names no database of an application"
             )));
         }
-        // A test that was killed has left its templates.
-        let (templates, others): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|name| name.starts_with(PREFIX));
-        templates.iter().try_for_each(|name| {
-            databases.execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(name)))
-        })?;
+        if let Some(template) = all.iter().find(|name| name.starts_with(PREFIX)) {
+            return Err(TestError::Untestable(format!(
+                "another test is running, or was killed and has left {template}. If it was killed, restore the first database with RESET DATABASE … FROM TEMPLATE {PREFIX}0_0, and drop the databases {PREFIX}*"
+            )));
+        }
         if names.is_empty() {
-            databases.names = others;
+            databases.names = all;
         }
         Ok(databases)
     }
@@ -155,6 +156,7 @@ impl<'a> Databases<'a> {
                 quote_name(name)
             ))?;
         }
+        self.first.get_or_init(|| state.clone());
         Ok(state)
     }
 
@@ -179,10 +181,10 @@ impl<'a> Databases<'a> {
         Ok(())
     }
 
-    /// Restores a state, also after Ctrl-C, and drops all templates.
-    pub(super) fn finish(&self, state: &State) -> Result<(), TestError> {
+    /// Restores the first saved state, also after Ctrl-C, and drops all templates.
+    pub(super) fn finish(&self) -> Result<(), TestError> {
         *self.interruption.lock() = Interruption::default();
-        self.reset(state)?;
+        self.first.get().iter().try_for_each(|state| self.reset(state))?;
         self.drop_templates(|_| true)
     }
 

@@ -129,6 +129,7 @@ impl Course<'_, '_> {
                     format!("No recovery: it {answer}, and {DEAD_CONNECTION_RETRIES} retries failed too."),
                 ),
             });
+            course.server.reconnect(runner)?;
             course.server.recover(runner, &control, &course.baselines[&kind].first().exits)?;
             Ok((Verdict { output: first.last_output(), ..verdict }, Some(first)))
         })?;
