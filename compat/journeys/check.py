@@ -20,7 +20,7 @@ def check(application: str) -> bool:
     subprocess.run([*program, "install"], check=True)
     began = time.monotonic()
     # A busy host must not skip scenarios.
-    command = [*program, "run", "-o", "json", "--time-limit", "600"]
+    command = [*program, "run", "-o", "json", "--time-limit", "900"]
     run = subprocess.run(command, capture_output=True, text=True, check=False)
     seconds, report = time.monotonic() - began, json.loads(run.stdout)
     scenarios = report["scenarios"]

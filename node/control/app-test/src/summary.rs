@@ -119,6 +119,19 @@ impl ServerSummary {
                     first.describe_fault()
                 ));
                 lines.extend(first.details().iter().map(|line| format!("   {line}")));
+                if group.len() > 1 {
+                    let tables = group
+                        .iter()
+                        .flat_map(|it| &it.verdict.tables)
+                        .filter(|it| !first.verdict.tables.contains(*it));
+                    let tables = Some(list(tables.map(String::as_str))).filter(|names| !names.is_empty());
+                    let others =
+                        tables.map(|names| format!(" Others also affect {names}.")).unwrap_or_default();
+                    lines.push(format!(
+                        "   This is one of {} similar results, which -o json lists.{others}",
+                        group.len()
+                    ));
+                }
                 let mut seen = BTreeSet::from([first.acceptance_key()]);
                 let others = group.iter().filter(|other| seen.insert(other.acceptance_key()));
                 lines.extend(others.map(|it| {
