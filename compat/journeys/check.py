@@ -7,6 +7,7 @@ import json
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -17,7 +18,6 @@ JUDGED_SHARE_MIN = 0.9
 
 def check(application: str) -> bool:
     program = [sys.executable, str(HERE / "journey.py"), application]
-    subprocess.run([*program, "install"], check=True)
     began = time.monotonic()
     # A busy host must not skip scenarios.
     command = [*program, "run", "-o", "json", "--time-limit", "900"]
@@ -40,5 +40,9 @@ def check(application: str) -> bool:
 
 if __name__ == "__main__":
     repeats, applications = int(sys.argv[1]) if sys.argv[1:] else 1, sys.argv[2:] or list(EXPECTED)
-    verdicts = [check(application) for application in applications for _ in range(repeats)]
+    for name in applications:
+        subprocess.run([sys.executable, HERE / "journey.py", name, "install"], check=True)
+    # A test mostly waits, so two share the host.
+    with ThreadPoolExecutor(2) as pool:
+        verdicts = list(pool.map(check, applications * repeats))
     sys.exit(0 if verdicts and all(verdicts) else 1)
