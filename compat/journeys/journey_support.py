@@ -100,12 +100,19 @@ class Client:
 @contextmanager
 def temporary_server(application: str, ready_path: str, home: Path) -> Iterator[Client]:
     """Serves during setup, for the data that only the application's API can create."""
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
+    # While this socket is bound, no other process is given its port, but the server can still listen on it.
+    reservation = socket.socket()
+    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reservation.bind(("127.0.0.1", 0))
+    port = reservation.getsockname()[1]
     client, log_path = Client(f"http://127.0.0.1:{port}"), home / "setup.log"
     command = [sys.executable, str(Path(__file__).with_name("journey.py")), application, "serve"]
     environment = {**os.environ, "PORT": str(port), "SERVER_URL": client.url}
-    with log_path.open("w") as log, subprocess.Popen(command, env=environment, stdout=log, stderr=log) as server:
+    with (
+        reservation,
+        log_path.open("w") as log,
+        subprocess.Popen(command, env=environment, stdout=log, stderr=log) as server,
+    ):
         try:
             deadline = time.monotonic() + START_TIMEOUT_S
             while not is_ready(client, ready_path):
