@@ -36,6 +36,11 @@ pub(super) struct Pair<'a> {
     orders: Vec<(Vec<usize>, Baseline<'a>)>,
 }
 
+/// One control run cannot show which values are generated, and two writers generate different IDs.
+fn may_differ(verdict: &Verdict) -> bool {
+    verdict.is_finding() || verdict.outcome == Outcome::CannotJudge
+}
+
 impl<'a> Pair<'a> {
     pub(super) fn new(runner: &'a Runner<'a>, plan: RunPlan<'a>) -> Self {
         Self { runner, plan, orders: Vec::new() }
@@ -133,7 +138,7 @@ impl<'a> Pair<'a> {
                 let is_worse = |verdict: &Verdict| {
                     worst.as_ref().is_none_or(|(other, _)| severity(verdict) > severity(other))
                 };
-                if verdict.is_finding() && is_worse(&verdict) {
+                if may_differ(&verdict) && is_worse(&verdict) {
                     verdict = self.confirm(pause, has_one_writer, &run)?;
                     verdict.needs_several_writers = verdict.is_finding().then_some(!has_one_writer);
                 }
@@ -172,7 +177,7 @@ impl<'a> Pair<'a> {
             let serial = self.serial(pause.held);
             server.recover(self.runner, &serial.plan, &serial.first().exits)?;
         }
-        while verdict.is_finding() && self.orders.iter().any(|(_, baseline)| !baseline.is_complete()) {
+        while may_differ(&verdict) && self.orders.iter().any(|(_, baseline)| !baseline.is_complete()) {
             let incomplete = self.orders.iter_mut().filter(|(_, baseline)| !baseline.is_complete());
             incomplete.into_iter().try_for_each(|(_, baseline)| baseline.add_control())?;
             verdict = self.judge(pause.held, has_one_writer, run)?;
