@@ -79,6 +79,7 @@ UPDATE performance_schema.setup_consumers SET ENABLED = 'YES' WHERE NAME IN ('ev
 UPDATE performance_schema.setup_consumers SET ENABLED = 'YES' WHERE NAME = 'events_statements_history_long';
 UPDATE performance_schema.setup_consumers SET ENABLED = 'NO' WHERE NAME = 'events_statements_history_long';
 SELECT * FROM performance_schema.setup_actors;
+DO SLEEP(1) /* The uptime of a new server is 0. */;
 SELECT variable_name, variable_value > 0 FROM performance_schema.global_status WHERE variable_name IN ('Uptime', 'Threads_running', 'Queries') ORDER BY 1;
 SELECT t.THREAD_ID > 0, t.NAME, t.TYPE, t.PROCESSLIST_USER, t.PROCESSLIST_DB, t.CONNECTION_TYPE, t.RESOURCE_GROUP FROM performance_schema.threads t WHERE t.PROCESSLIST_ID = CONNECTION_ID();
 SELECT digest_text, count_star FROM performance_schema.events_statements_summary_by_digest WHERE digest = 'nothing';
