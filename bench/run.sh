@@ -12,8 +12,9 @@
 # backtrackWindow; bench/options.sh measures such small differences more precisely. multi-2 to multi-16 have that many
 # writers instead of three, and need at least as many --threads.
 #
-# Tests: the oltp_ tests are sysbench's. one_client is oltp_update_index with one thread. In hot_row, 32 clients increment one
-# row. tpcc is go-tpc's TPC-C without think time, and needs Go.
+# Tests: the oltp_ tests are sysbench's, and choose every row equally often with a suffix, as in oltp_write_only:uniform.
+# one_client is oltp_update_index with one thread. In hot_row, 32 clients increment one row. tpcc is go-tpc's TPC-C without
+# think time, and needs Go.
 #
 # --network zones puts the servers into three network namespaces with a delay between them (bench/zones.sh). It needs root, and
 # applies to single, multi, multi-locks, galera and sync. --binary uses that borealis-node instead of building one.

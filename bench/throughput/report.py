@@ -6,11 +6,16 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from chart import bar_chart
-from sample import HOT_ROW_CLIENTS, Sample, Settings
+from sample import HOT_ROW_CLIENTS, UNIFORM, Sample, Settings
 
 # The pseudo-test that holds a playground's startup time and idle memory use.
 IDLE = "idle"
-WRITE_TESTS = ["oltp_update_index", "oltp_insert", "oltp_write_only", "oltp_read_write"]
+# The tests that change existing rows. oltp_insert chooses no rows, so it counts for both distributions.
+UPDATE_TESTS = ["oltp_update_index", "oltp_write_only", "oltp_read_write"]
+MEANS = {
+    "geometric mean of the four `oltp_` write tests": [*UPDATE_TESTS, "oltp_insert"],
+    "geometric mean with uniform keys": [*(test + UNIFORM for test in UPDATE_TESTS), "oltp_insert"],
+}
 
 SUBJECTS = {
     "single-master": "one writer, two replicas and six storage nodes",
@@ -100,6 +105,8 @@ class Report:
         settings, rounds = self.settings, max(sample.round for sample in self.samples)
         notes = {
             "oltp_": f"The `oltp_` tests are sysbench's, on 4 tables of {settings.rows:,} rows.",
+            UNIFORM: f"Tests with `{UNIFORM}` choose every row equally often. The others use sysbench's default "
+            "distribution, which sends most statements to 1% of the rows.",
             "one_client": "`one_client` is `oltp_update_index` with a single client.",
             "hot_row": f"In `hot_row`, {HOT_ROW_CLIENTS} clients increment one row in autocommit mode.",
             "tpcc": f"`tpcc` is go-tpc's TPC-C on {settings.warehouses} warehouses, without think time and without "
@@ -111,7 +118,7 @@ class Report:
             f"Each value is the median of {rounds} rounds of {settings.seconds} s."
             if rounds > 1
             else f"Each test ran once, for {settings.seconds} s.",
-            *(note for prefix, note in notes.items() if any(test.startswith(prefix) for test in self.tests)),
+            *(note for part, note in notes.items() if any(part in test for test in self.tests)),
             "The clients and the servers share one host.",
         ]
         if round_trip is not None:
@@ -124,14 +131,13 @@ class Report:
 
     def ratios(self) -> list[str]:
         pairs = {f"{own} / {peer}": (own, peer) for own, peer in COMPARISONS if {own, peer} <= set(self.subjects)}
-        mean = "geometric mean of the four `oltp_` write tests"
 
         def cell(test: str, column: str) -> str:
-            tests = WRITE_TESTS if test == mean else [test]
+            tests = MEANS.get(test, [test])
             rounds = zip(*(self.round_ratios(*pairs[column], one) for one in tests), strict=True)
             return mean_with_interval([statistics.geometric_mean(one) for one in rounds])
 
-        rows = [*self.tests, *([mean] if set(WRITE_TESTS) <= set(self.tests) else [])]
+        rows = [*self.tests, *(mean for mean, tests in MEANS.items() if set(tests) <= set(self.tests))]
         title = "Ratios of the rates in the same round, as the geometric mean of the rounds and its 95% confidence interval:"
         return [table(title, rows, list(pairs), cell)] if pairs else []
 

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 
 HOT_ROW_CLIENTS = 32
+# A sysbench test with this suffix chooses every row equally often.
+UNIFORM = ":uniform"
 
 
 @dataclass

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from sample import HOT_ROW_CLIENTS, Sample, Settings
+from sample import HOT_ROW_CLIENTS, UNIFORM, Sample, Settings
 from subject import DATABASE, Address, Servers, output_of
 
 SYSBENCH_TABLES = 4
@@ -40,7 +40,7 @@ class Workloads:
         elif sample.test == "one_client":
             self.oltp(sample, "oltp_update_index", 1)
         else:
-            self.oltp(sample, sample.test, self.settings.threads)
+            self.oltp(sample, sample.test.removesuffix(UNIFORM), self.settings.threads)
 
     def measure(self, sample: Sample, load: Callable[[], Outcome]) -> None:
         servers = self.servers
@@ -80,19 +80,21 @@ class Workloads:
     def oltp(self, sample: Sample, script: str, threads: int) -> None:
         # With several writers, AUTO_INCREMENT leaves gaps, and the other tests would look for rows that do not exist.
         auto_increment = script == "oltp_insert"
-        tables = [f"--tables={SYSBENCH_TABLES}", f"--table-size={self.settings.rows}"]
-        tables.append(f"--auto-inc={'on' if auto_increment else 'off'}")
+        options = [f"--tables={SYSBENCH_TABLES}", f"--table-size={self.settings.rows}"]
+        options.append(f"--auto-inc={'on' if auto_increment else 'off'}")
+        if sample.test.endswith(UNIFORM):
+            options.append("--rand-type=uniform")
         if self.auto_increment != auto_increment:
             for command in ("cleanup", "prepare"):
-                self.sysbench(script, self.servers.writers[:1], *tables, command)
+                self.sysbench(script, self.servers.writers[:1], *options, command)
             self.auto_increment = auto_increment
         self.warm([f"sbtest{number}" for number in range(1, SYSBENCH_TABLES + 1)])
         # First inserts and updates of statistics read a few more blocks. Such a run only counts as a warm-up.
-        self.sysbench(script, self.servers.writers, f"--threads={threads}", "--time=1", *tables, "run")
+        self.sysbench(script, self.servers.writers, f"--threads={threads}", "--time=1", *options, "run")
         for _ in range(WARM_ATTEMPTS):
             sample.threads.clear()
             before = self.servers.block_reads()
-            self.measure(sample, lambda: self.sysbench_run(script, threads, *tables))
+            self.measure(sample, lambda: self.sysbench_run(script, threads, *options))
             if not (reads := self.servers.block_reads() - before):
                 return
         raise SystemExit(f"{sample.subject} was not warm in {sample.test}: its last run has read {reads} blocks")
