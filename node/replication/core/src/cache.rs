@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::block::{BlockApplyResult, CachedBlock};
+use self::block::{BlockApplyResult, CachedBlock, CommittedWrite};
 use self::purge::TombstoneIndex;
 use crate::ids::{Key, KeyVersion, VersionVector};
 use crate::invariants::debug_assert_invariant;
@@ -369,7 +369,7 @@ impl Cache {
         for change in fetch.changes.iter().filter(|(key, _)| is_new(key)) {
             self.apply_to_block(
                 std::slice::from_ref(change),
-                |(key, version)| (key, version.clone()),
+                |(key, version)| CommittedWrite { key, ver: version.ver, value: version.value.as_deref() },
                 horizon,
             );
             is_complete &= self.contains(&change.0);
@@ -522,7 +522,11 @@ impl Cache {
         while let Some(first) = writes.first() {
             let done = match self.apply_to_block(
                 writes,
-                |write| (&write.key, RowVersion { ver: write.version(txn.id), value: write.value.clone() }),
+                |write| CommittedWrite {
+                    key: &write.key,
+                    ver: write.version(txn.id),
+                    value: write.value.as_deref(),
+                },
                 horizon,
             ) {
                 0 => match self.next_block_start(&first.key) {
@@ -541,20 +545,18 @@ impl Cache {
     fn apply_to_block<W>(
         &mut self,
         writes: &[W],
-        to_version: impl Fn(&W) -> (&Key, RowVersion),
+        to_write: impl Fn(&W) -> CommittedWrite<'_>,
         horizon: &ActiveSnapshots,
     ) -> usize {
-        let mut last_key = to_version(&writes[0]).0;
+        let mut last_key = to_write(&writes[0]).key;
         let last = self.blocks.range_mut::<Key, _>(..=last_key).next_back();
         let Some((start, block)) = last.filter(|(_, block)| block.covers(last_key)) else { return 0 };
         let (bytes, mut done, mut deleted_by) = (block.bytes(), 0, None);
         let mut applied = BlockApplyResult::Applied;
-        while let Some((key, version)) =
-            writes.get(done).map(&to_version).filter(|(key, _)| block.covers(key))
-        {
-            applied = block.apply(key, &version, horizon);
-            deleted_by = deleted_by.or(version.value.is_none().then_some(version.ver.txn));
-            (done, last_key) = (done + 1, key);
+        while let Some(write) = writes.get(done).map(&to_write).filter(|write| block.covers(write.key)) {
+            applied = block.apply(write, horizon);
+            deleted_by = deleted_by.or(write.value.is_none().then_some(write.ver.txn));
+            (done, last_key) = (done + 1, write.key);
             if applied == BlockApplyResult::MissingVersion || block.is_too_large() {
                 break;
             }

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::ActiveSnapshots;
-use crate::ids::{Key, TxnId, VersionVector};
+use crate::ids::{Key, KeyVersion, TxnId, VersionVector};
 use crate::invariants::debug_assert_invariant;
 use crate::purge::is_purgeable;
-use crate::wire::{ChunkBuilder, ChunkRow, RowChunk, RowVersion, RowVersions};
+use crate::wire::{ChunkBuilder, ChunkRows, RowChunk, RowVersion, RowVersions};
 
 /// A block is split above this many rows.
 pub(super) const MAX_ROWS: usize = 256;
@@ -27,6 +27,13 @@ const REPACK_ROWS: usize = 48;
 const ALLOCATION_OVERHEAD_BYTES: usize = 48;
 /// Fixed cost of a block: the struct, its tree entry, and its first and last key.
 const BLOCK_OVERHEAD_BYTES: usize = size_of::<CachedBlock>() + 160;
+
+#[derive(Clone, Copy)]
+pub(super) struct CommittedWrite<'a> {
+    pub(super) key: &'a Key,
+    pub(super) ver: KeyVersion,
+    pub(super) value: Option<&'a [u8]>,
+}
 
 /// The result of applying a write to a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,14 +72,14 @@ impl CachedBlock {
         }
     }
 
-    /// Packs rows into a new block. `edit` may remove versions of the rows that were unpacked.
-    pub(super) fn pack<'a>(
+    /// Packs rows into a new block. See [`ChunkBuilder::extend`] for `edit`.
+    pub(super) fn pack(
         end: Option<Key>,
-        rows: impl Iterator<Item = ChunkRow<'a>>,
+        rows: ChunkRows<'_>,
         edit: impl Fn(&mut RowVersions),
     ) -> CachedBlock {
         let mut builder = ChunkBuilder::default();
-        rows.for_each(|row| builder.copy(row, &edit));
+        builder.extend(rows, edit);
         CachedBlock::new(end, builder.finish())
     }
 
@@ -108,8 +115,7 @@ impl CachedBlock {
     /// Applies a committed write.
     pub(super) fn apply(
         &mut self,
-        key: &[u8],
-        version: &RowVersion,
+        CommittedWrite { key, ver, value }: CommittedWrite<'_>,
         horizon: &ActiveSnapshots,
     ) -> BlockApplyResult {
         let RowChunk { packed, unpacked } = &mut self.rows;
@@ -119,18 +125,17 @@ impl CachedBlock {
             Err(_) => packed.find(key).map(|row| (row.ver.height, true)),
         };
         match newest {
-            Some((height, _)) if height >= version.ver.height => return BlockApplyResult::Applied,
+            Some((height, _)) if height >= ver.height => return BlockApplyResult::Applied,
             // Version numbers must be consecutive, except after a tombstone: a writer that has purged the
             // tombstone continues from a higher number.
-            Some((height, true)) if height.0 + 1 != version.ver.height.0 => {
+            Some((height, true)) if height.0 + 1 != ver.height.0 => {
                 return BlockApplyResult::MissingVersion;
             }
             Some(_) => {}
             // Any earlier version of this key was a tombstone that has been purged.
             None => self.row_count += 1,
         }
-        let version =
-            RowVersion { ver: version.ver, value: version.value.as_deref().map(Bytes::copy_from_slice) };
+        let version = RowVersion { ver, value: value.map(Bytes::copy_from_slice) };
         let row = match position {
             Ok(index) => {
                 let row = &mut unpacked[index];
@@ -165,8 +170,10 @@ impl CachedBlock {
                 self.rows.unpacked.iter().all(|row| !is_gone(row) || oldest.sees(row.versions[0].ver.txn)),
                 "a row is purged only when every snapshot sees its deletion: the oldest is {oldest}"
             );
-            let kept = self.rows.iter().filter(|row| !row.unpacked.is_some_and(is_gone));
-            *self = CachedBlock::pack(self.end.take(), kept, |row| drop_versions_before(row, oldest));
+            *self = CachedBlock::pack(self.end.take(), self.rows.iter(), |row| match is_gone(row) {
+                true => row.versions.clear(),
+                false => drop_versions_before(row, oldest),
+            });
         }
     }
 
@@ -207,7 +214,10 @@ impl CachedBlock {
     }
 
     pub(super) fn merge(&mut self, next: CachedBlock) {
-        *self = CachedBlock::pack(next.end, self.rows.iter().chain(next.rows.iter()), |_| {});
+        let mut builder = ChunkBuilder::default();
+        builder.extend(self.rows.iter(), |_| {});
+        builder.extend(next.rows.iter(), |_| {});
+        *self = CachedBlock::new(next.end, builder.finish());
     }
 
     /// Asserts that the counts and sizes match the rows.

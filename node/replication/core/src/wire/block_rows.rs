@@ -174,9 +174,24 @@ impl ChunkBuilder {
         self.unpacked.push(row);
     }
 
-    /// Adds a row of another chunk. `edit` may remove versions of a row that is not simply packed, or all of them.
-    pub(crate) fn copy(&mut self, row: ChunkRow<'_>, edit: impl FnOnce(&mut RowVersions)) {
+    /// Adds rows of another chunk. `edit` may remove some or all versions of a row that is deleted or has several.
+    pub(crate) fn extend(&mut self, mut rows: ChunkRows<'_>, edit: impl Fn(&mut RowVersions)) {
+        while let Some(row) = rows.next() {
+            self.copy(row, &edit);
+            let next_unpacked = rows.unpacked.first().map(|row| &row.key);
+            rows.packed.start +=
+                self.packer.extend_unchanged(&rows.chunk.packed, rows.packed.clone(), next_unpacked);
+        }
+    }
+
+    fn copy(&mut self, row: ChunkRow<'_>, edit: impl FnOnce(&mut RowVersions)) {
         row.packed.iter().for_each(|packed| self.packer.keep_base_of(packed));
+        if let ChunkRow { unpacked: Some(RowVersions { key, versions }), packed: None } = row
+            && let [RowVersion { ver, value: Some(value) }] = &versions[..]
+            && self.packer.push(key, *ver, value)
+        {
+            return;
+        }
         if let ChunkRow { unpacked: None, packed: Some(packed @ PackedRow { key, ver, value, .. }) } = row {
             if self.packer.push_unchanged(&packed) {
                 return;
@@ -373,6 +388,23 @@ mod tests {
                 let live = version.value.as_ref().map(|value| (version.ver, &value[..]));
                 let encoded = version.to_bytes();
                 prop_assert_eq!(decode_live_version(&encoded), live);
+            }
+        }
+
+        #[test]
+        fn chunk_finds_every_key_and_is_copied_from_any_of_them(
+            rows in rows(),
+            bounds in proptest::collection::vec(proptest::collection::vec(0u8..3, 0..10), 8),
+        ) {
+            for chunk in rows.into_iter().collect::<BlockRows>().chunks {
+                let rows: Vec<RowVersions> = chunk.iter().map(ChunkRow::to_versions).collect();
+                prop_assert!(rows.iter().all(|row| chunk.find(&row.key).to_versions() == *row));
+                for start in bounds.iter().map(|start| &start[..]).chain([&[][..]]) {
+                    let mut builder = ChunkBuilder::default();
+                    builder.extend(chunk.range(Some(start), None), |_| {});
+                    let copy: Vec<RowVersions> = builder.finish().iter().map(ChunkRow::to_versions).collect();
+                    prop_assert!(copy.iter().eq(rows.iter().filter(|row| &row.key[..] >= start)));
+                }
             }
         }
 

@@ -16,7 +16,7 @@ mod packed_rows;
 mod tests;
 
 pub use block_rows::{BlockRows, BlockRowsBuilder};
-pub(crate) use block_rows::{ChunkBuilder, ChunkRow, RowChunk};
+pub(crate) use block_rows::{ChunkBuilder, ChunkRow, ChunkRows, RowChunk};
 pub use codec::{CachedEncoding, DecodeError, Wire, WireReader, WireWriter, read_write_header};
 pub(crate) use codec::{wire_enum, wire_struct};
 pub use instance_message::{InstanceAddress, InstanceMessage, RelayedVotes, WriterSlotSet};

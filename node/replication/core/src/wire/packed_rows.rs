@@ -124,6 +124,11 @@ fn take_relative(bytes: &mut &[u8], base: u64) -> Option<u64> {
     Some(base.wrapping_add((zigzag >> 1) ^ (zigzag & 1).wrapping_neg()))
 }
 
+#[inline]
+fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(a, b)| a == b).count()
+}
+
 fn push_uint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
@@ -162,9 +167,15 @@ impl PackedRows {
     }
 
     #[inline]
-    fn encoded_row(&self, index: usize) -> Option<&[u8]> {
+    fn rows_and_offsets(&self) -> (&[u8], &[[u8; OFFSET_BYTES]]) {
         let (rows, offsets) = self.bytes.split_at(self.bytes.len() - self.count * OFFSET_BYTES);
-        let offset = |index: usize| offsets.as_chunks().0.get(index).map(|at| u16::from_le_bytes(*at).into());
+        (rows, offsets.as_chunks().0)
+    }
+
+    #[inline]
+    fn encoded_row(&self, index: usize) -> Option<&[u8]> {
+        let (rows, offsets) = self.rows_and_offsets();
+        let offset = |index: usize| offsets.get(index).map(|at| u16::from_le_bytes(*at).into());
         rows.get(offset(index)?..offset(index + 1).unwrap_or(rows.len()))
     }
 
@@ -194,11 +205,22 @@ impl PackedRows {
 
     /// Returns the index of the first row whose key is not below `key`.
     pub(crate) fn lower_bound(&self, key: &[u8]) -> usize {
-        let (mut low, mut high) = (0, self.count);
+        self.lower_bound_within(0..self.count, key)
+    }
+
+    fn lower_bound_within(&self, Range { start: mut low, end: mut high }: Range<usize>, key: &[u8]) -> usize {
+        let first = &self.bytes[self.first.key.clone()];
+        let common = common_prefix_len(first, key);
+        // A row differs from the first one at the end of its shared part, so one byte decides most comparisons.
+        let is_below = |SplitBytes(shared, rest): SplitBytes<'_>| match key.get(shared.len()..) {
+            Some(tail) if shared.len() <= common => {
+                rest.first().cmp(&tail.first()).then_with(|| rest.cmp(tail)).is_lt()
+            }
+            _ => first.get(common) < key.get(common),
+        };
         while low < high {
             let middle = low.midpoint(high);
-            let found = self.encoded_row(middle).and_then(|mut row| self.take_key(&mut row));
-            match found.is_some_and(|found| found.compare(key).is_lt()) {
+            match self.encoded_row(middle).and_then(|mut row| self.take_key(&mut row)).is_some_and(is_below) {
                 true => low = middle + 1,
                 false => high = middle,
             }
@@ -276,11 +298,45 @@ impl RowPacker {
         true
     }
 
+    /// Adds the rows of `range` that precede the key `end` with one copy, and returns their number. Adds none if they
+    /// are relative to another first row, or do not fit.
+    pub(crate) fn extend_unchanged(
+        &mut self,
+        from: &PackedRows,
+        range: Range<usize>,
+        end: Option<&Key>,
+    ) -> usize {
+        let is_same =
+            |own: &Range<usize>, other: &Range<usize>| self.rows[own.clone()] == from.bytes[other.clone()];
+        if range.is_empty()
+            || self.offsets.is_empty()
+            || self.first.ver != from.first.ver
+            || !is_same(&self.first.key, &from.first.key)
+            || !is_same(&self.first.value, &from.first.value)
+        {
+            return 0;
+        }
+        let range = range.start..end.map_or(range.end, |end| from.lower_bound_within(range, end));
+        let (rows, offsets) = from.rows_and_offsets();
+        let offset =
+            |index: usize| offsets.get(index).map_or(rows.len(), |at| u16::from_le_bytes(*at).into());
+        let (start, base) = (offset(range.start), self.rows.len());
+        let copied = &rows[start..offset(range.end)];
+        if base + copied.len() > u16::MAX.into() {
+            return 0;
+        }
+        self.rows.extend_from_slice(copied);
+        self.offsets
+            .extend(range.clone().flat_map(|index| ((base + offset(index) - start) as u16).to_le_bytes()));
+        range.len()
+    }
+
     /// Prepares for packing the rows of `row`'s buffer again, if `row` is the first one of both.
     pub(crate) fn keep_base_of(&mut self, row: &PackedRow<'_>) {
         if row.index == 0 && self.offsets.is_empty() {
             self.base = Some(row.rows.first.ver);
             self.rows.reserve(row.rows.bytes.len());
+            self.offsets.reserve(row.rows.count * OFFSET_BYTES);
         }
     }
 
@@ -294,10 +350,12 @@ impl RowPacker {
         if is_first {
             first.ver = self.base.take().unwrap_or(ver);
         }
-        let shared = |base: &[u8], bytes: &[u8]| base.iter().zip(bytes).take_while(|(a, b)| a == b).count();
-        let shared_key = shared(&out[first.key.clone()], key);
-        let shared_value =
-            if value.len() <= SHARING_VALUE_BYTES_MAX { shared(&out[first.value.clone()], value) } else { 0 };
+        let shared_key = common_prefix_len(&out[first.key.clone()], key);
+        let shared_value = if value.len() <= SHARING_VALUE_BYTES_MAX {
+            common_prefix_len(&out[first.value.clone()], value)
+        } else {
+            0
+        };
         push_uint(out, shared_key as u64);
         push_uint(out, (key.len() - shared_key) as u64);
         let key_start = out.len();
