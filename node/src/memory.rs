@@ -18,7 +18,8 @@ const DISABLED_PURGE_DELAY_MS: c_long = 24 * 3_600_000;
 /// between purges therefore grows with the limit, by a millisecond for this many bytes.
 const BUDGET_BYTES_PER_MS: usize = 10 << 20;
 const PURGE_INTERVAL_MIN: Duration = Duration::from_millis(50);
-const PURGE_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// An import needs the same memory again after each flush, and would otherwise spend a tenth of its time on page faults.
+const PURGE_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// Starts the thread that returns freed memory to the operating system.
 #[allow(unsafe_code)]

@@ -98,14 +98,20 @@ impl DateTime {
     }
     /// Formats the date as `YYYY-MM-DD`.
     pub fn format_date(self) -> String {
-        format!("{:04}-{:02}-{:02}", self.year, self.month, self.day)
+        let mut text = String::with_capacity("YYYY-MM-DD HH:MM:SS.ffffff".len());
+        push_padded(&mut text, "", self.year, 4);
+        push_padded(&mut text, "-", self.month, 2);
+        push_padded(&mut text, "-", self.day, 2);
+        text
     }
     /// Formats as `YYYY-MM-DD HH:MM:SS[.f]`, rounded to `fsp` fractional digits.
     pub fn format(self, fsp: u8) -> String {
         let rounded = self.round(fsp);
-        let Self { hour, minute, second, micros, .. } = rounded;
-        let fraction = format_fraction(micros, fsp);
-        format!("{} {hour:02}:{minute:02}:{second:02}{fraction}", rounded.format_date())
+        let mut text = rounded.format_date();
+        push_padded(&mut text, " ", rounded.hour, 2);
+        push_padded(&mut text, ":", rounded.minute, 2);
+        push_padded(&mut text, ":", rounded.second, 2);
+        text + &format_fraction(rounded.micros, fsp)
     }
     /// Rounds to `fsp` fractional digits.
     pub fn round(self, fsp: u8) -> Self {
@@ -126,6 +132,14 @@ impl DateTime {
         self.year == 9999
             && self.to_micros() + 10_i64.pow(6 - u32::from(fsp.min(6))) / 2 > MAX_DATETIME_MICROS
     }
+}
+
+/// Appends a separator and a number with at least `width` digits. Imports call this too often for `format!`.
+#[inline]
+fn push_padded(text: &mut String, separator: &str, number: u32, width: u32) {
+    text.push_str(separator);
+    let digits = width.max(number.checked_ilog10().unwrap_or(0) + 1);
+    text.extend((0..digits).rev().map(|place| char::from(b'0' + (number / 10_u32.pow(place) % 10) as u8)));
 }
 
 /// Formats a decimal point and `fsp` digits, or nothing if `fsp` is 0.

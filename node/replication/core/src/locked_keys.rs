@@ -89,6 +89,7 @@ pub fn build_write_set(
     mode: ClusterMode,
 ) -> (Vec<Write>, Vec<ReadCheck>) {
     let (has_unlocked, mut writes, mut checks) = (!unlocked.is_empty(), unlocked, Vec::new());
+    writes.reserve(changes.len());
     for (key, value) in changes {
         let held @ LockedKey { base, sealed, .. } = locked[&key];
         // A key that is not written keeps its read check, if it had one.

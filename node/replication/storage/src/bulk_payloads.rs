@@ -56,6 +56,8 @@ const DELETE_STEP_BYTES: u64 = 32 << 20;
 const DELETE_PAUSE_FACTOR: u32 = 19;
 /// How many bytes of a large transaction's data are read at a time, unless a single row change is larger.
 const READ_BATCH_BYTES: usize = 4 << 20;
+/// A batch reserves room for writes of this encoded size, because growing the list would copy megabytes.
+const TYPICAL_WRITE_BYTES_MIN: u64 = 32;
 /// Approximate memory used per changed row until its transaction is decided.
 const BYTES_PER_INTENT: usize = 256;
 
@@ -607,6 +609,7 @@ impl PayloadReader {
             self.fill_buffer(bytes)?;
             let mut reader = WireReader::new(self.buffer.clone());
             let mut left = reader.remaining();
+            writes.reserve(self.remaining_writes.min(left as u64 / TYPICAL_WRITE_BYTES_MIN) as usize);
             while self.remaining_writes > 0 {
                 match Write::get(&mut reader) {
                     Ok(write) => writes.push(write),

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use crate::apply_order::OVER;
 use crate::ids::{
@@ -34,6 +34,9 @@ pub enum DecodeError {
 /// Maximum memory reserved for a list before its items are decoded.
 const RESERVED_BYTES_MAX: usize = 1 << 20;
 
+/// The longest encoding of an integer. Its last byte holds one bit.
+const UINT_BYTES_MAX: usize = 10;
+
 /// Decodes values from a buffer. Decoded `Bytes` fields share that buffer.
 pub struct WireReader {
     bytes: Bytes,
@@ -58,11 +61,17 @@ impl WireReader {
     pub fn remaining(&self) -> usize {
         self.bytes.len()
     }
+    /// Skips at most `len` bytes, and returns their number.
+    pub fn skip(&mut self, len: u64) -> u64 {
+        let skipped = len.min(self.bytes.len() as u64);
+        self.bytes.advance(skipped as usize);
+        skipped
+    }
+    #[inline]
     pub(crate) fn read_byte(&mut self) -> Result<u8, DecodeError> {
-        if self.bytes.is_empty() {
-            return Err(DecodeError::Incomplete);
-        }
-        Ok(self.bytes.get_u8())
+        let byte = *self.bytes.first().ok_or(DecodeError::Incomplete)?;
+        self.bytes.advance(1);
+        Ok(byte)
     }
     /// Returns the next `len` bytes without copying them.
     fn take(&mut self, len: usize) -> Result<Bytes, DecodeError> {
@@ -71,20 +80,20 @@ impl WireReader {
         }
         Ok(self.bytes.split_to(len))
     }
+    #[inline]
     pub fn read_uint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0u64;
-        for shift in (0..64).step_by(7) {
-            let byte = self.read_byte()?;
-            let part = u64::from(byte & 0x7f);
-            if shift == 63 && part > 1 {
+        for (index, &byte) in self.bytes.iter().enumerate() {
+            if index == UINT_BYTES_MAX - 1 && byte > 1 {
                 return Err(DecodeError::Range { what: "integer" });
             }
-            value |= part << shift;
-            if byte & 0x80 == 0 {
+            value |= u64::from(byte & 0x7f) << (7 * index);
+            if byte < 0x80 {
+                self.bytes.advance(index + 1);
                 return Ok(value);
             }
         }
-        Err(DecodeError::Range { what: "integer" })
+        Err(DecodeError::Incomplete)
     }
 }
 
@@ -108,14 +117,15 @@ impl WireWriter<'_> {
     }
     #[inline]
     pub(crate) fn put_u8(&mut self, byte: u8) {
-        self.bytes.put_u8(byte);
+        self.bytes.extend_from_slice(&[byte]);
     }
     #[inline]
     fn put_slice(&mut self, bytes: &[u8]) {
-        self.bytes.put_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
     }
 }
 
+#[inline]
 pub(crate) fn put_uint(out: &mut WireWriter<'_>, mut value: u64) {
     while value >= 0x80 {
         out.put_u8((value as u8) | 0x80);
@@ -195,6 +205,7 @@ wire_newtype!(WriterSlot, Incarnation, StorageId);
 /// check for overflow.
 pub(super) const COUNTER_MAX: u64 = 1 << 62;
 
+#[inline]
 fn read_counter(from: &mut WireReader, what: &'static str) -> Result<u64, DecodeError> {
     from.read_uint()
         .and_then(|number| if number <= COUNTER_MAX { Ok(number) } else { Err(DecodeError::Range { what }) })

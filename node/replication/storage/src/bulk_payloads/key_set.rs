@@ -1,7 +1,7 @@
 //! Incrementally parses and validates the keys of a large transaction as the fragments of its data arrive, so
 //! that the last fragment takes no longer than any other.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use node_core::ids::Key;
 use node_core::storable;
 use node_core::txn::{ReadCheck, Write};
@@ -51,26 +51,25 @@ impl PayloadKeySet {
     }
     /// Parses the next fragment of the payload.
     pub(super) fn push(&mut self, fragment: &Bytes) -> Result<(), DecodeError> {
-        let mut rest = match self.partial_entry.is_empty() {
+        let bytes: Bytes = match self.partial_entry.is_empty() {
             true => fragment.clone(),
             false => [&self.partial_entry[..], fragment].concat().into(),
         };
         let (writes, checks) = (self.writes.len(), self.checks.len());
-        loop {
-            let passed = self.value_left.min(rest.len() as u64);
-            rest.advance(passed as usize);
-            self.value_left -= passed;
-            if rest.is_empty() {
-                break;
+        let mut reader = WireReader::new(bytes.clone());
+        let unparsed = loop {
+            self.value_left -= reader.skip(self.value_left);
+            let remaining = reader.remaining();
+            if remaining == 0 {
+                break 0;
             }
-            let mut reader = WireReader::new(rest.clone());
             match self.parse_entry(&mut reader) {
-                Ok(()) => rest.advance(rest.len() - reader.remaining()),
-                Err(DecodeError::Incomplete) => break,
+                Ok(()) => {}
+                Err(DecodeError::Incomplete) => break remaining,
                 Err(error) => return Err(error),
             }
-        }
-        self.partial_entry = Bytes::copy_from_slice(&rest);
+        };
+        self.partial_entry = Bytes::copy_from_slice(&bytes[bytes.len() - unparsed..]);
         if let Some(last) = self.writes.last() {
             self.last = Bytes::copy_from_slice(&last.key);
         }
@@ -104,6 +103,9 @@ impl PayloadKeySet {
                 self.invalid |= write.key <= last || !storable::are_lengths_storable(write.key.len(), value);
                 self.stored_bytes =
                     self.stored_bytes.saturating_add(stored_row_bytes(write.key.len(), value));
+                if self.validate_only {
+                    self.writes.clear();
+                }
                 self.writes.push(write);
                 self.value_left = value;
                 *left -= 1;

@@ -42,9 +42,14 @@ pub(super) struct MemtableData {
     pub(super) txns: BTreeMap<TxnId, SharedTxn>,
     /// The disk space that a flush needs, apart from the rows of bulk payloads.
     stored_bytes: u64,
+    /// The number of rows whose newest version is a tombstone.
+    deleted_rows: usize,
 }
 
 impl MemtableData {
+    pub(super) fn deleted_rows(&self) -> usize {
+        self.deleted_rows
+    }
     /// Returns the rows in key order.
     pub(super) fn rows(&self) -> impl ExactSizeIterator<Item = (&Key, &VersionChain)> {
         self.rows.iter().map(|(entry, chain)| (&entry.key, chain))
@@ -161,7 +166,7 @@ impl Memtable {
         for txn in txns {
             // A large transaction's writes were already inserted by `stage_writes`.
             for write in txn.writes.iter().filter(|_| txn.bulk.is_none()) {
-                inner.put(write, txn.id, low);
+                inner.put(write.clone(), txn.id, low);
                 writes += 1;
                 if writes % WRITES_PER_LOCK == 0 {
                     inner = self.0.yield_to_waiters(inner);
@@ -175,16 +180,17 @@ impl Memtable {
     }
     /// Inserts some of a transaction's writes without making them visible. Call [`Memtable::apply`] once all
     /// are inserted.
-    pub(super) fn stage_writes(&self, txn: TxnId, writes: &[Write], low: &VersionVector) {
-        for writes in writes.chunks(WRITES_PER_LOCK) {
+    pub(super) fn stage_writes(&self, txn: TxnId, writes: Vec<Write>, low: &VersionVector) {
+        let mut writes = writes.into_iter();
+        while writes.len() > 0 {
             let mut inner = self.0.write();
-            writes.iter().for_each(|write| inner.put(write, txn, low));
+            writes.by_ref().take(WRITES_PER_LOCK).for_each(|write| inner.put(write, txn, low));
         }
     }
     /// Inserts a row without checking whether the row store can store it.
     #[cfg(test)]
     pub(super) fn insert_unchecked(&self, key: Key, version: RowVersion) {
-        self.0.write().active.rows.entry(MemtableKey::new(&key)).or_default().insert(0, version);
+        self.0.write().active.rows.entry(MemtableKey::new(key)).or_default().insert(0, version);
     }
     /// Sets whether all rows are being copied from another storage node. During such a copy, the LSM tree may
     /// hold newer row versions than the memtable.
@@ -255,7 +261,7 @@ impl Memtable {
         if sees_stored && known.covers(&inner.applied) {
             return MemtableLookup::CoveredBySnapshot;
         }
-        let key = MemtableKey::new(key);
+        let key = MemtableKey::new(key.clone());
         let mut versions =
             inner.tables().filter_map(|table| table.rows.get(&key)).flatten().map(|have| have.ver);
         match versions.find(|ver| inner.applied.sees(ver.txn)) {
@@ -318,7 +324,7 @@ impl Memtable {
             rows: Vec::new(),
             limit_key: None,
         };
-        let (start, end) = (MemtableKey::new(start), end.map(MemtableKey::new));
+        let (start, end) = (MemtableKey::new(start.clone()), end.cloned().map(MemtableKey::new));
         let bounds = (Bound::Included(&start), end.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
         // One cursor per memtable, newest first, each with its next row.
         let mut tables: SmallVec<[_; 2]> = inner
@@ -373,16 +379,18 @@ fn retained_record(txn: &SharedTxn) -> SharedTxn {
 }
 
 impl MemtableState {
-    fn put(&mut self, write: &Write, txn: TxnId, low: &VersionVector) {
-        if !storable::is_storable(write) {
+    fn put(&mut self, write: Write, txn: TxnId, low: &VersionVector) {
+        if !storable::is_storable(&write) {
             return self.quarantine.add_unstorable_write(txn, &write.key);
         }
-        let version = RowVersion { ver: write.version(txn), value: write.value.clone() };
         self.bytes += write.key.len() + write.value.as_ref().map_or(0, Bytes::len) + ROW_OVERHEAD_BYTES;
-        let chain = self.active.rows.entry(MemtableKey::new(&write.key)).or_default();
+        let version = RowVersion { ver: write.version(txn), value: write.value };
+        let chain = self.active.rows.entry(MemtableKey::new(write.key)).or_default();
         if chain.first().is_some_and(|have| have.ver.height >= version.ver.height) {
             return;
         }
+        self.active.deleted_rows += usize::from(version.value.is_none());
+        self.active.deleted_rows -= usize::from(chain.first().is_some_and(|have| have.value.is_none()));
         if !is_version_needed(low, txn) {
             chain.clear();
         } else if let Some(oldest) = chain.iter().position(|have| low.sees(have.ver.txn)) {

@@ -18,11 +18,11 @@ pub(super) struct MemtableKey {
 }
 
 impl MemtableKey {
-    pub(super) fn new(key: &Key) -> MemtableKey {
+    pub(super) fn new(key: Key) -> MemtableKey {
         let mut words = [[0; 8]; PREFIX_WORDS];
         let length = key.len().min(8 * PREFIX_WORDS);
         words.as_flattened_mut()[..length].copy_from_slice(&key[..length]);
-        MemtableKey { prefix: words.map(u64::from_be_bytes), key: key.clone() }
+        MemtableKey { prefix: words.map(u64::from_be_bytes), key }
     }
 }
 
@@ -39,7 +39,7 @@ mod tests {
         let keys: Vec<Key> = (0..=8 * PREFIX_WORDS + 1).flat_map(with_ending).collect();
         for left in &keys {
             for right in &keys {
-                let order = MemtableKey::new(left).cmp(&MemtableKey::new(right));
+                let order = MemtableKey::new(left.clone()).cmp(&MemtableKey::new(right.clone()));
                 assert_eq!(order, left.cmp(right), "{left:?} and {right:?}");
             }
         }

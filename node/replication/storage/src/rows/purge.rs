@@ -116,7 +116,8 @@ impl RowStore {
         table: &MemtableData,
     ) -> Result<BTreeMap<TreeId, u64>, RowStoreError> {
         let mut deleted: BTreeMap<TreeId, Vec<&Key>> = BTreeMap::new();
-        for (key, _) in table.rows().filter(|(_, chain)| chain[0].value.is_none()) {
+        for (key, _) in table.rows().filter(|(_, chain)| chain[0].value.is_none()).take(table.deleted_rows())
+        {
             deleted.entry(self.tree_id_of(key)).or_default().push(key);
         }
         let mut garbage = BTreeMap::new();

@@ -4,19 +4,22 @@
 //! A keyspace is emptied and used again, but never deleted. That respects the files which a scan or a base backup has
 //! pinned. An index tree gets its rows only as finished SSTables, so fjall's journal has nothing to replay into it.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use fjall::{AbstractTree, Keyspace};
-use node_core::ids::Key;
 use node_core::purge::PurgeStage;
 
-use super::trees::{IndexId, IndexTrees, KEYSPACE_PREFIX};
-use super::{META_FORMAT, META_INDEX_TREES, RowStoreError, RowWriter, encode};
+use super::trees::{IndexId, IndexTrees, KEYSPACE_PREFIX, SortedRow, split_by_index};
+use super::{META_FORMAT, META_INDEX_TREES, RowStoreError, RowWriter, encode, version_bytes};
 use crate::format_versions::ROWS_FORMAT;
 
 /// An index gets its own tree at this size, and loses it when its files have less than [`SMALL_BYTES`].
 pub(super) const LARGE_BYTES: u64 = 2 << 20;
 const SMALL_BYTES: u64 = 128 << 10;
+/// An index that gets this much in one flush is probably being loaded, and gets its tree before it has rows to move.
+/// That applies only while there are few trees, so that most of them remain for indexes that are known to be large.
+const GROWING_BYTES: u64 = 384 << 10;
+const GROWING_TREES_MAX: usize = TREES_MAX / 8;
 /// No transactions are applied while rows move, so a larger index stays in the shared tree.
 const MOVED_BYTES_MAX: u64 = 64 << 20;
 /// Every flush writes a file for each tree that has changed.
@@ -46,23 +49,21 @@ impl RowWriter {
         self.shared_indexes.may_separate = self.shared_indexes.may_separate || is_upgraded();
     }
 
-    /// Creates trees for the indexes that are large once these rows, given as keys and sizes, are written.
-    pub(super) fn separate_large_indexes<'a>(
-        &mut self,
-        rows: impl Iterator<Item = (&'a Key, usize)>,
-    ) -> Result<(), RowStoreError> {
+    /// Creates trees for the indexes that are large once these rows are written, or soon will be.
+    pub(super) fn separate_large_indexes(&mut self, rows: &[SortedRow<'_>]) -> Result<(), RowStoreError> {
         if !self.shared_indexes.may_separate || self.purge_stage() != PurgeStage::Active {
             return Ok(());
-        }
-        let mut sizes: BTreeMap<IndexId, u64> = BTreeMap::new();
-        for (index, bytes) in rows.filter_map(|(key, bytes)| Some((IndexId::of(key)?, key.len() + bytes))) {
-            *sizes.entry(index).or_default() += bytes as u64;
         }
         if self.shared_indexes.written.len() >= COUNTED_INDEXES_MAX {
             self.shared_indexes.written.clear();
         }
-        for (index, bytes) in sizes {
-            if self.store.tree(Some(index)).is_none() && self.has_outgrown_shared_tree(index, bytes)? {
+        for rows in split_by_index(rows) {
+            let bytes =
+                rows.iter().map(|(key, version)| (key.len() + version.map_or(0, version_bytes)) as u64);
+            if let Some(index) = IndexId::of(rows[0].0)
+                && self.store.tree(Some(index)).is_none()
+                && self.has_outgrown_shared_tree(index, bytes.sum())?
+            {
                 self.create_tree(index)?;
             }
         }
@@ -70,18 +71,17 @@ impl RowWriter {
     }
 
     fn has_outgrown_shared_tree(&mut self, index: IndexId, added_bytes: u64) -> Result<bool, RowStoreError> {
+        let trees = self.store.index_trees.read().len();
+        let is_growing = added_bytes >= GROWING_BYTES && trees < GROWING_TREES_MAX;
         let SharedIndexes { written, immovable, .. } = &mut self.shared_indexes;
         let count = written.entry(index).or_default();
         *count += added_bytes;
-        if *count < LARGE_BYTES {
+        if *count < LARGE_BYTES && !is_growing {
             return Ok(false);
         }
         written.remove(&index);
         let (start, end) = index.bounds();
-        if immovable.contains(&index)
-            || self.store.index_trees.read().len() >= TREES_MAX
-            || self.store.dead_ranges().contains(&start)
-        {
+        if immovable.contains(&index) || trees >= TREES_MAX || self.store.dead_ranges().contains(&start) {
             return Ok(false);
         }
         let Some(stored) = self.store.measure_shared_rows(&start, &end, MOVED_BYTES_MAX)? else {
@@ -90,7 +90,7 @@ impl RowWriter {
         };
         let headroom = self.store.budget.measure();
         let has_space = headroom.available > 2 * stored + headroom.deletion_floor();
-        Ok(stored + added_bytes >= LARGE_BYTES && has_space)
+        Ok((is_growing || stored + added_bytes >= LARGE_BYTES) && has_space)
     }
 
     pub(super) fn create_tree(&mut self, index: IndexId) -> Result<(), RowStoreError> {

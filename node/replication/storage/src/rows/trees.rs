@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 use fjall::{Keyspace, Readable, Snapshot, UserKey, UserValue};
 use node_core::ids::Key;
-use node_core::wire::{DecodeError, Wire, WireReader, WireWriter};
+use node_core::wire::{DecodeError, RowVersion, Wire, WireReader, WireWriter};
 
 use super::{META_INDEX_TREES, RowStore, RowStoreError, keys};
 
@@ -38,6 +38,19 @@ impl IndexId {
             self.0.iter().rposition(|byte| *byte < u8::MAX).expect("the first byte is not the highest");
         (Key::copy_from_slice(&self.0), [&self.0[..last], &[self.0[last] + 1]].concat().into())
     }
+}
+
+/// A key and its newest version, in a list that is sorted by key. A row without a version is removed.
+pub(super) type SortedRow<'a> = (&'a Key, Option<&'a RowVersion>);
+
+/// Splits rows into parts that each belong to one index or to none. It reads only a few of the keys, because they are
+/// scattered in memory.
+pub(super) fn split_by_index<'a>(mut rows: &'a [SortedRow<'a>]) -> impl Iterator<Item = &'a [SortedRow<'a>]> {
+    std::iter::from_fn(move || {
+        let prefix = rows.first()?.0.get(..size_of::<IndexId>());
+        let count = prefix.map_or(1, |prefix| rows.partition_point(|(key, _)| key.starts_with(prefix)));
+        rows.split_off(..count)
+    })
 }
 
 impl Wire for IndexId {

@@ -25,11 +25,11 @@ use super::purge::{GarbageEstimate, TOMBSTONE_BYTES};
 use super::retention::{RetainedTxnRecordGroup, to_version_vector};
 use super::sorted_lookup::SortedLookup;
 use super::tree_moves::SharedIndexes;
-use super::trees::IndexId;
+use super::trees::{SortedRow, split_by_index};
 use super::{
     META_APPLIED, META_COMPLETE_FROM, META_FORMAT, META_QUARANTINE, META_REACHED, META_RETAINED_FROM,
     Quarantine, QuarantinedWrite, RETAINED_BYTES, RowStore, RowStoreError, TreeId, VALUE_HEADER_BYTES_MAX,
-    decode, encode, keys, version_bytes,
+    VERSION_BYTES, decode, encode, keys, version_bytes,
 };
 
 /// The memtable is flushed once it reaches this size.
@@ -219,7 +219,7 @@ impl RowWriter {
             if part.is_empty() {
                 return Ok(());
             }
-            self.store.memtable.stage_writes(txn, &part, low);
+            self.store.memtable.stage_writes(txn, part, low);
         }
     }
 
@@ -239,7 +239,9 @@ impl RowWriter {
             self.persist_max_written_position()?;
             self.store.memtable.mark_written_directly(txn);
         }
-        let (quarantine, mut rows, mut deletions) = (self.store.quarantine(), Vec::new(), Vec::new());
+        let (quarantine, mut deletions) = (self.store.quarantine(), Vec::new());
+        // Untouched capacity uses no memory, whereas growing the list would copy it several times.
+        let mut rows: Vec<(Key, RowVersion)> = Vec::with_capacity(HUGE_TABLE_BYTES / (2 * VERSION_BYTES));
         let (mut bytes, mut complete) = (0, false);
         while bytes < HUGE_TABLE_BYTES && !complete {
             let part = next_batch()?;
@@ -274,8 +276,9 @@ impl RowWriter {
             drop(lookup);
             self.store_history(batch, &self.reached.clone())?;
         }
-        self.separate_large_indexes(rows.iter().map(|(key, version)| (key, version_bytes(version))))?;
-        if !self.write_rows(&rows.iter().map(|(key, version)| (key, Some(version))).collect::<Vec<_>>())? {
+        let newest: Vec<SortedRow<'_>> = rows.iter().map(|(key, version)| (key, Some(version))).collect();
+        self.separate_large_indexes(&newest)?;
+        if !self.write_rows(&newest)? {
             return Ok(SstableWriteProgress::Restart);
         }
         let mut deleted: BTreeMap<TreeId, u64> = BTreeMap::new();
@@ -305,9 +308,7 @@ impl RowWriter {
     /// snapshot in use sees those deletions, or until the next flush is due. Flushing at once would rewrite,
     /// as a superseded version, every deleted row that a snapshot may still read.
     pub(crate) fn flush_or_defer(&mut self) -> Result<(), RowStoreError> {
-        let deletes = |table: &MemtableData| {
-            2 * table.rows().filter(|(_, chain)| chain[0].value.is_none()).count() > table.rows().len()
-        };
+        let deletes = |table: &MemtableData| 2 * table.deleted_rows() > table.rows().len();
         let memory = &self.store.memtable;
         if memory.is_flushing() || self.low.covers(&self.applied) || !memory.with_active_memtable(deletes) {
             return self.persist();
@@ -354,7 +355,9 @@ impl RowWriter {
     fn flush(&mut self, table: &MemtableData, applied: &VersionVector) -> Result<(), RowStoreError> {
         self.reached.join(applied);
         self.persist_max_written_position()?;
-        self.separate_large_indexes(table.rows().map(|(key, chain)| (key, version_bytes(&chain[0]))))?;
+        let mut newest: Vec<SortedRow<'_>> =
+            table.rows().map(|(key, chain)| (key, Some(&chain[0]))).collect();
+        self.separate_large_indexes(&newest)?;
         let deleted = if self.purge_stage() == PurgeStage::Active {
             self.store.estimate_deleted_bytes(table)?
         } else {
@@ -371,8 +374,8 @@ impl RowWriter {
             }
             Ok(true)
         })?;
-        let newest = table.rows().filter(|(key, _)| !overtaken.contains(*key));
-        self.write_storable_rows(newest.map(|(key, chain)| (key, Some(&chain[0]))).collect())?;
+        newest.retain(|(key, _)| !overtaken.contains(*key));
+        self.write_storable_rows(newest)?;
 
         for (txn, bytes) in records {
             self.track_retained_record(txn, bytes);
@@ -396,7 +399,7 @@ impl RowWriter {
     }
 
     /// Like [`RowWriter::write_rows`]. If a row cannot be written, it is quarantined and all others are written again.
-    fn write_storable_rows(&self, mut rows: Vec<(&Key, Option<&RowVersion>)>) -> Result<(), RowStoreError> {
+    fn write_storable_rows(&self, mut rows: Vec<SortedRow<'_>>) -> Result<(), RowStoreError> {
         loop {
             let failed: HashSet<Key> = self.store.quarantine().failed_keys().collect();
             rows.retain(|(key, _)| !failed.contains(*key));
@@ -406,18 +409,18 @@ impl RowWriter {
         }
     }
 
-    /// Writes sorted rows as one SSTable for each tree. A row without a version is removed. Returns false if a tree
+    /// Writes sorted rows as one SSTable for each tree. Returns false if a tree
     /// failed on a row, which is now quarantined. Some of the other rows may have been written.
-    fn write_rows(&self, rows: &[(&Key, Option<&RowVersion>)]) -> Result<bool, RowStoreError> {
+    fn write_rows(&self, rows: &[SortedRow<'_>]) -> Result<bool, RowStoreError> {
         let mut by_tree: BTreeMap<TreeId, Vec<_>> = BTreeMap::new();
-        for index in rows.chunk_by(|(a, _), (b, _)| IndexId::of(a) == IndexId::of(b)) {
+        for index in split_by_index(rows) {
             by_tree.entry(self.store.tree_id_of(index[0].0)).or_default().push(index);
         }
         let (failed, mut value) = (self.store.store_error("change"), BytesMut::new());
         for indexes in by_tree.into_values() {
             let tree = self.store.with_tree_of(indexes[0][0].0, Clone::clone);
             let rows = indexes.into_iter().flatten();
-            let row_bytes = |(key, version): &(&Key, Option<&RowVersion>)| {
+            let row_bytes = |(key, version): &SortedRow<'_>| {
                 stored_row_bytes(
                     key.len(),
                     version.and_then(|it| it.value.as_ref()).map_or(0, |it| it.len() as u64),

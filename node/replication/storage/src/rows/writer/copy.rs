@@ -12,7 +12,7 @@ use crate::format_versions::{PURGED_ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 use crate::rows::purge::GarbageEstimate;
 use crate::rows::{
     META_APPLIED, META_COMPLETE_FROM, META_FORMAT, META_PURGED, META_RETAINED_FROM, RowStoreError,
-    VALUE_HEADER_BYTES_MAX, decode, encode, keys, row_bytes,
+    VALUE_HEADER_BYTES_MAX, decode, encode, keys,
 };
 
 impl RowWriter {
@@ -84,7 +84,9 @@ impl RowWriter {
     /// already present.
     pub(crate) fn insert_copied_rows(&mut self, rows: &[RowVersions]) -> Result<(), RowStoreError> {
         let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Ok(()) };
-        self.separate_large_indexes(rows.iter().map(|row| (&row.key, row_bytes(row) - row.key.len())))?;
+        self.separate_large_indexes(
+            &rows.iter().map(|row| (&row.key, row.versions.first())).collect::<Vec<_>>(),
+        )?;
         // Few of the copied keys exist locally, so one range scan is cheaper than a lookup per row.
         let mut here = self.store.stored_rows(&first.key, Some(&[&last.key[..], &[0]].concat().into()));
         let mut next_here = || -> Result<Option<(UserKey, Height)>, RowStoreError> {

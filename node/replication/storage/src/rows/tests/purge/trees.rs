@@ -18,10 +18,12 @@ impl TestVolume {
         volume.rows.writer.allow_index_trees_if(|| true);
         volume
     }
-    /// Writes 1 MiB and flushes it.
+    /// Writes 1 MiB, in flushes so small that the index gets no tree before it has rows to move.
     fn write_part(&mut self, table: char, part: u64) {
-        self.commit((256 * part..256 * part + 256).map(|number| row(table, number)), Some(4 << 10));
-        self.flush();
+        for first in (256 * part..256 * part + 256).step_by(64) {
+            self.commit((first..first + 64).map(|number| row(table, number)), Some(4 << 10));
+            self.flush();
+        }
     }
     fn load_index(&mut self, table: char) {
         (0..8).for_each(|part| self.write_part(table, part));
@@ -54,6 +56,21 @@ fn only_large_indexes_get_a_tree_and_only_after_the_upgrade() {
     for reverse in [false, true] {
         assert_eq!(volume.visible_at(volume.seq, reverse, 100_000), volume.live);
     }
+}
+
+#[test]
+fn indexes_that_are_being_loaded_never_enter_the_shared_tree_while_there_are_few_trees() {
+    let mut volume = TestVolume::with_trees();
+    let load = |volume: &mut TestVolume, table| {
+        volume.commit((0..100).map(|number| row(table, number)).chain([key("b"), key("zz")]), Some(4 << 10));
+        volume.flush();
+    };
+    ('A'..='Z').chain('c'..='h').for_each(|table| load(&mut volume, table));
+    assert_eq!(volume.trees().len(), 1 + 32);
+    assert!(volume.rows.store.latest.disk_space() < 400 << 10);
+    load(&mut volume, 'x');
+    assert_eq!(volume.trees().len(), 1 + 32);
+    volume.crash().assert_live_rows_match();
 }
 
 #[test]
