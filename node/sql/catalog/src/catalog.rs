@@ -42,6 +42,8 @@ pub trait Catalog {
     fn tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
     /// Like `tables`, but omits temporary tables and includes the tables that they shadow.
     fn permanent_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
+    /// Returns the table with this ID, if [`Catalog::permanent_tables`] lists it.
+    fn visible_table_by_id(&self, id: u32) -> SqlResult<Option<Arc<TableDef>>>;
     /// Returns the stored tables of a database, regardless of the session's privileges.
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
     /// Returns the stored routines of a database, regardless of the session's privileges.

@@ -456,6 +456,14 @@ impl Catalog for SchemaView {
         )
     }
 
+    fn visible_table_by_id(&self, id: u32) -> SqlResult<Option<Arc<TableDef>>> {
+        let rights = self.session_privileges()?;
+        Ok(self.permanent_table_by_id(id)?.filter(|table| {
+            table.state != TableState::Unfilled
+                && (rights.is_superuser() || rights.can_see_table(&table.database, &table.name))
+        }))
+    }
+
     fn permanent_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
         self.note_database(database);
         if let Some(computed) = system_tables::table(database, table) {

@@ -14,7 +14,7 @@ use node_tables::definition::{IndexDef, TableDef};
 use node_tables::encoding::Cell;
 use node_tables::key_parts::decode_column;
 
-use super::locks::{TablesById, index_with_key, tables_by_id};
+use super::locks::index_with_key;
 use super::visibility::MetadataVisibility;
 use super::{count, text};
 
@@ -37,18 +37,21 @@ pub(crate) fn describe_conflicts(
     after: u64,
     may_read: impl Fn(&TableDef, &str) -> bool,
 ) -> SqlResult<Vec<ConflictDescription>> {
-    let conflicts = catalog.write_conflicts(after);
-    let tables = if conflicts.is_empty() { TablesById::new() } else { tables_by_id(catalog)? };
-    conflicts.into_iter().map(|conflict| describe(catalog, &tables, conflict, &may_read)).collect()
+    catalog
+        .write_conflicts(after)
+        .into_iter()
+        .map(|conflict| describe(catalog, conflict, &may_read))
+        .collect()
 }
 
 fn describe(
     catalog: &dyn Catalog,
-    tables: &TablesById,
     conflict: WriteConflict,
     may_read: impl Fn(&TableDef, &str) -> bool,
 ) -> SqlResult<ConflictDescription> {
-    let table = index_of_key(&conflict.key).and_then(|(table, _)| tables.get(&table));
+    let id = index_of_key(&conflict.key).map(|(table, _)| table).filter(|table| *table != 0);
+    let found = id.map_or(Ok(None), |id| catalog.visible_table_by_id(id))?;
+    let table = found.as_ref();
     let index = table.and_then(|table| Some((table, index_with_key(table, &conflict.key)?)));
     let key = match index {
         Some((table, index)) if index.columns.iter().all(|at| may_read(table, &table.columns[*at].name)) => {
@@ -131,7 +134,7 @@ pub(crate) fn explain_conflict(
     };
     let visibility = MetadataVisibility::for_session(catalog, ctx)?;
     let ConflictDescription { conflict, table, index, key } =
-        describe(catalog, &tables_by_id(catalog)?, conflict, may_select(&visibility))?;
+        describe(catalog, conflict, may_select(&visibility))?;
     let winner = conflict.winner.map(|ordinal| instance_name(ctx, ordinal)).transpose()?;
     let action = match conflict.kind {
         ConflictKind::Row => "changed the same row first",

@@ -19,9 +19,9 @@ use node_tables::definition::{IndexDef, TableDef};
 
 use super::{count, row_from_cells, text};
 
-pub(super) type TablesById = HashMap<u32, Arc<TableDef>>;
+type TablesById = HashMap<u32, Arc<TableDef>>;
 
-pub(super) fn tables_by_id(catalog: &dyn Catalog) -> SqlResult<TablesById> {
+fn tables_by_id(catalog: &dyn Catalog) -> SqlResult<TablesById> {
     let mut all = TablesById::new();
     for database in catalog.databases()? {
         let tables = catalog.permanent_tables(&database.name)?;
