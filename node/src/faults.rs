@@ -10,13 +10,14 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_api::{FAULT_FILE_VARIABLE, Fault, FaultKind, NodeStatus};
 use node_storage::isolation::{self, Traffic};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::sync::{Notify, watch};
+use tokio::time::{interval, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -25,7 +26,10 @@ use crate::role::NodeRoleError;
 pub(crate) use command::{FaultArgs, run as run_command};
 pub(crate) use freeze::exempt_this_thread;
 
+/// How often the file is read during a fault.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Whoever starts a fault then requests the node's status, which makes the node read the file at once.
+const POLL_INTERVAL_WITHOUT_FAULT: Duration = Duration::from_secs(3);
 /// In a pod, `/tmp` is an `emptyDir` volume, which outlasts the container.
 const POD_FAULT_FILE: &str = "/tmp/borealis-fault.json";
 /// The exit code of a process that SIGKILL has ended.
@@ -43,6 +47,8 @@ pub(crate) struct FaultStatus {
     pub(crate) fault: watch::Receiver<Option<Fault>>,
     /// The status of the node while it does no work: its identity, and nothing else.
     pub(crate) identity: NodeStatus,
+    /// Makes the node read its fault file.
+    pub(crate) check_file: Arc<Notify>,
 }
 
 /// Watches the fault file of an instance or a storage node.
@@ -50,6 +56,7 @@ pub(crate) struct FaultInjector {
     file: PathBuf,
     applied: watch::Sender<Option<Fault>>,
     identity: NodeStatus,
+    check_file: Arc<Notify>,
 }
 
 impl FaultInjector {
@@ -63,13 +70,18 @@ impl FaultInjector {
     ) -> Result<Option<FaultInjector>, NodeRoleError> {
         let Some(file) = fault_file() else { return Ok(None) };
         freeze::install_handler();
-        let injector = FaultInjector { file, applied: watch::Sender::new(None), identity };
+        let injector =
+            FaultInjector { file, applied: watch::Sender::new(None), identity, check_file: Arc::default() };
         injector.wait_while_stopped(addresses, stop).await?;
         Ok(Some(injector))
     }
 
     pub(crate) fn status(&self) -> FaultStatus {
-        FaultStatus { fault: self.applied.subscribe(), identity: self.identity.clone() }
+        FaultStatus {
+            fault: self.applied.subscribe(),
+            identity: self.identity.clone(),
+            check_file: self.check_file.clone(),
+        }
     }
 
     async fn wait_while_stopped(
@@ -117,11 +129,11 @@ impl FaultInjector {
 
     async fn watch_file(self) -> std::io::Result<std::convert::Infallible> {
         let (mut quit, mut terminate) = (signal(SignalKind::quit())?, signal(SignalKind::terminate())?);
-        let mut ticks = interval(POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut pause = Duration::ZERO;
         loop {
             let is_signalled = tokio::select! {
-                _ = ticks.tick() => false,
+                () = sleep(pause) => false,
+                () = self.check_file.notified() => false,
                 _ = quit.recv() => true,
                 _ = terminate.recv() => true,
             };
@@ -134,6 +146,7 @@ impl FaultInjector {
             if fault != applied {
                 self.apply(applied, fault);
             }
+            pause = if fault.is_some() { POLL_INTERVAL } else { POLL_INTERVAL_WITHOUT_FAULT };
         }
     }
 

@@ -305,6 +305,7 @@ struct StatusQuery {
 }
 
 async fn status(State(mut node): State<HttpState>, Query(query): Query<StatusQuery>) -> Response {
+    node.faults.iter().for_each(|faults| faults.check_file.notify_one());
     if query.watch.is_none_or(|watch| watch == "0" || watch == "false") {
         let line = line(&node.current_status());
         return ([(header::CONTENT_TYPE, "application/json")], line).into_response();

@@ -86,7 +86,7 @@ fn serve_all(
     let (fault, fault_receiver) = watch::channel(None);
     let identity =
         NodeStatus::Instance(InstanceStatus { name: "shop-0".into(), ..InstanceStatus::default() });
-    let faults = Some(FaultStatus { fault: fault_receiver, identity });
+    let faults = Some(FaultStatus { fault: fault_receiver, identity, check_file: Default::default() });
     let node = HttpState { instance, base_backups, faults, ..HttpState::new(receiver) };
     let server = HttpServer::start(([127, 0, 0, 1], 0).into(), node, certificates).expect("a server");
     TestServer { address: server.address, status: sender, fault, server: Some(server) }

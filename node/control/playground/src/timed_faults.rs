@@ -1,11 +1,14 @@
 //! The `break` command. It writes the nodes' fault files, and the nodes do the rest
 //! (`docs/rfcs/0026-timed-faults.md`).
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
+use node_api::client::NodeClient;
 use node_api::fault_command::TimedFaultCommand;
 use node_api::{Fault, FaultKind};
+use tokio::task::JoinSet;
 
 use crate::PlaygroundError;
 use crate::commands::{fetch_resumed_status, fetch_status, print_line, send_request, wait_for_status_change};
@@ -15,6 +18,7 @@ use crate::process_commands::{WRITER, resolve_targets};
 use crate::status::{ProcessState, StatusReport, join_names};
 
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BreakCommand {
@@ -59,6 +63,7 @@ fn start(layout: &DataDir, command: &TimedFaultCommand) -> Result<(), Playground
     let fault = Some(Fault::starting_now(kind, args.duration));
     let written =
         names.iter().try_for_each(|name| write_fault(layout, name, fault)).map_err(PlaygroundError::from);
+    notify_nodes(&report, &names);
     if let Err(error) = written.and_then(|()| wait_until_applied(layout, &names, fault)) {
         names.iter().try_for_each(|name| write_fault(layout, name, report.faults.get(name).copied()))?;
         return Err(error);
@@ -108,6 +113,19 @@ fn write_fault(layout: &DataDir, name: &str, fault: Option<Fault>) -> Result<(),
         return Ok(());
     }
     node_atomic_file::write(&file, Fault::file_contents(fault)).map_err(DataDirError::io("write", &file))
+}
+
+/// Requests the nodes' status, which makes them read their fault files now instead of within a few seconds.
+fn notify_nodes(report: &StatusReport, names: &[String]) {
+    let instances = report.instances.iter().map(|one| (&one.name, one.host.parse().ok(), Some(one.http)));
+    let nodes = instances.chain(report.storage.iter().map(|one| (&one.name, None, one.http)));
+    let requests = nodes.filter(|(name, ..)| names.contains(name)).filter_map(|(_, host, port)| {
+        let address = SocketAddr::new(host.unwrap_or(Ipv4Addr::LOCALHOST.into()), port?);
+        Some(async move { drop(NodeClient::new(address).with_timeout(NOTIFY_TIMEOUT).watch_status().await) })
+    });
+    if let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        runtime.block_on(async { requests.collect::<JoinSet<()>>().join_all().await });
+    }
 }
 
 fn wait_until_applied(
