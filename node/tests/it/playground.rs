@@ -4,13 +4,43 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use crds::node_api::basic_authorization;
 
 use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, instance, members,
-    playground, poll, query_value, run,
+    playground, poll, query_value, run, sleep,
 };
+
+/// Returns how often the threads of these processes have gone to sleep.
+fn voluntary_context_switches(pids: &[String]) -> u64 {
+    let threads =
+        pids.iter().flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task")).expect("it runs"));
+    let count = |thread: std::fs::DirEntry| {
+        let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse::<u64>().ok())
+    };
+    threads.flatten().filter_map(count).sum()
+}
+
+/// Most of an idle cluster's CPU time is the cost of waking its threads. Heartbeats need about 120 wake-ups a second.
+#[test]
+fn idle_cluster_wakes_rarely() {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
+    let (pids, mut rates) = (cluster.pids(), Vec::new());
+    let is_quiet = poll(DEFAULT_TIMEOUT, || {
+        let (before, began) = (voluntary_context_switches(&pids), Instant::now());
+        sleep(Duration::from_secs(3));
+        let rate =
+            voluntary_context_switches(&pids).saturating_sub(before) as f64 / began.elapsed().as_secs_f64();
+        rates.push(rate);
+        (1.0..300.0).contains(&rate).then_some(())
+    });
+    assert!(is_quiet.is_some(), "wake-ups per second: {rates:?}");
+}
 
 fn up_status_and_down(manifest: &TestManifest, writers: usize) {
     let cluster = PlaygroundFixture::up(manifest, &[]);

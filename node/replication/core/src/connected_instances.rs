@@ -324,6 +324,15 @@ impl ConnectedInstances {
             Reply::Topology { writer_slots: writer_slots.to_vec(), instances: infos }
         })
     }
+    /// If no instance has reported progress since the last broadcast, returns when [`Self::topology_update`] next has
+    /// work to do: when an instance would become unresponsive without another heartbeat, or a refresh is due.
+    pub fn unchanged_until(&self) -> Option<Millis> {
+        let (_, broadcast_at) = self.last_broadcast.as_ref().filter(|_| !self.any_silent)?;
+        let is_unchanged = self.entries.values().all(|entry| entry.connection.is_some())
+            && self.entries.values().map(|entry| &entry.info.applied).eq(&self.positions);
+        let unresponsive_at = self.entries.values().map(|entry| entry.last_heard + RESPONSIVE_MS).min()?;
+        is_unchanged.then_some(unresponsive_at.min(broadcast_at + IDLE_REFRESH_MS))
+    }
     /// Returns the instances as they appear in the topology.
     pub fn instance_infos(&self, now: Millis) -> Vec<InstanceInfo> {
         let info = |entry: &InstanceEntry| {
@@ -336,9 +345,6 @@ impl ConnectedInstances {
     }
     pub fn connections(&self) -> impl Iterator<Item = ConnectionId> + '_ {
         self.entries.values().filter_map(|entry| entry.connection)
-    }
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
     }
 }
 
@@ -408,6 +414,27 @@ mod tests {
         applied.join(&up_to(1, 1));
         applied.join(&up_to(2, 1));
         assert_eq!(instances.record_applied(reader, connection, &applied), [ConnectionId(1)]);
+    }
+
+    #[test]
+    fn idle_heartbeats_postpone_the_next_update_until_an_instance_would_be_unresponsive() {
+        let mut instances = ConnectedInstances::new(0, 0, 100);
+        instances.on_connected(&peer(SHOP), ConnectionId(1), 0);
+        instances.on_heartbeat(SHOP, ConnectionId(1), reads(3), 0);
+        assert!(instances.topology_update(&[], 0).is_some());
+        for (now, until) in
+            [(500, 500 + RESPONSIVE_MS), (1_000, 1_000 + RESPONSIVE_MS), (1_500, IDLE_REFRESH_MS)]
+        {
+            instances.on_heartbeat(SHOP, ConnectionId(1), reads(3), now);
+            assert_eq!(instances.unchanged_until(), Some(until));
+        }
+        instances.on_heartbeat(SHOP, ConnectionId(1), reads(4), 1_600);
+        assert_eq!(instances.unchanged_until(), None, "the instance has made progress");
+        assert!(instances.topology_update(&[], 1_600).is_some());
+        assert_eq!(instances.unchanged_until(), Some(1_600 + RESPONSIVE_MS));
+        assert!(instances.topology_update(&[], 1_599 + RESPONSIVE_MS).is_none());
+        assert!(instances.topology_update(&[], 1_600 + RESPONSIVE_MS).is_some(), "it is silent");
+        assert_eq!(instances.unchanged_until(), None);
     }
 
     #[test]

@@ -252,7 +252,7 @@ pub(crate) struct StorageDriver {
     disk_checked: Option<Instant>,
     swept_at: Instant,
     published_at: Option<Instant>,
-    pub(crate) unpublished: bool,
+    unpublished: bool,
 }
 
 impl StorageDriver {
@@ -296,7 +296,6 @@ impl StorageDriver {
 
     fn process_batch(&mut self, work: &mut Vec<DriverInput>) -> Result<(), DriverError> {
         let now = Instant::now();
-        self.unpublished |= !work.is_empty();
         self.refresh_state(now);
         for mut work in work.drain(..) {
             self.admit(&mut work);
@@ -310,6 +309,7 @@ impl StorageDriver {
         }
         self.perform_actions()?;
         self.outgoing.send();
+        self.unpublished = self.unpublished || self.status() != *self.shared.published.lock();
         if self.unpublished && self.published_at.is_none_or(|at| at + PUBLISH_DELAY <= now) {
             self.publish_status(now);
         }
@@ -578,21 +578,25 @@ impl StorageDriver {
         log.start_segment(&log_records).map(Some)
     }
 
-    fn publish_status(&mut self, now: Instant) {
-        self.published_at = Some(now);
-        self.unpublished = false;
+    fn status(&self) -> AcceptorStatus {
         let acceptor = self.state_machine.acceptor();
-        let status = AcceptorStatus {
+        AcceptorStatus {
             settled: acceptor.settled_positions(),
             undecided: acceptor.undecided_count(),
             log_bytes: self.log.as_ref().map_or(0, AcceptLog::disk_bytes),
             refusing: self.state_machine.proposal_refusal_reason(),
             generation: self.state_machine.generation().number,
-        };
+        }
+    }
+
+    fn publish_status(&mut self, now: Instant) {
+        self.published_at = Some(now);
+        self.unpublished = false;
+        let status = self.status();
         let is_refusing = status.refusing.is_some();
         let previous = std::mem::replace(&mut *self.shared.published.lock(), status);
         if previous.refusing.is_some() != is_refusing {
-            self.shared.readiness_changed.notify_one();
+            self.shared.status_changed.notify_one();
         }
     }
 

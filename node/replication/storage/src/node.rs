@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use node_core::acceptor::{Acceptor, AcceptorAction, AcceptorCheckpoint, LogRecord};
@@ -35,11 +35,10 @@ use crate::poller::{ConnectionPoller, NETWORK_THREADS};
 use crate::reads::{READERS, error_chain};
 use crate::rows::{RowStore, RowStoreError, RowStoreHandle, RowWriter};
 use crate::status::StorageStatus;
+use crate::topology::TopologyTimer;
 use crate::transport;
 use crate::{applier, damage, disk, memory, peers, scrub, server, topology};
 
-/// How often the status is refreshed. Membership changes are published immediately.
-const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of transactions applied to the row store in one batch while the accept log is replayed.
 const REPLAY_ITEMS: usize = 1024;
 
@@ -162,8 +161,7 @@ async fn publish_status_loop(shared: Arc<StorageContext>, status: watch::Sender<
         });
         tokio::select! {
             _ = membership.changed() => {}
-            () = shared.readiness_changed.notified() => {}
-            () = tokio::time::sleep(STATUS_INTERVAL) => {}
+            () = shared.status_changed.notified() => {}
         }
     }
 }
@@ -335,7 +333,8 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<RecoveredStora
     acceptor.prune_applied_versions(&mut rows);
     rows.take_error()?;
     records.mark_durable(writer.durable());
-    let shared = StorageContext::new(config, started, membership, &writer, records, stop);
+    let timer = TopologyTimer::new().map_err(StorageError::Poll)?;
+    let shared = StorageContext::new(config, started, membership, &writer, records, timer, stop);
     let shared = Arc::new(shared);
     if unapplied.disk_full {
         shared.set_stall_reason(Some(shared.disk_full_message()));

@@ -27,6 +27,7 @@ use crate::rows::{Quarantine, RowWriter};
 use crate::scrub::ScrubState;
 use crate::server::CONNECTIONS_MAX;
 use crate::status::{Counters, StorageStatus};
+use crate::topology::TopologyTimer;
 use crate::transport::Sender;
 
 /// For this long after the archive's last request, transaction records that it has not received are kept, up
@@ -56,7 +57,7 @@ impl ArchiveProgress {
 }
 
 /// The acceptor state that the driver publishes to other threads, with a short delay.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct AcceptorStatus {
     pub(crate) settled: Vec<(WriterSlot, Epoch, Seq)>,
     pub(crate) undecided: usize,
@@ -76,12 +77,14 @@ pub(crate) struct StorageContext {
     pub(crate) membership: Mutex<Membership>,
     /// Wakes the peer tasks when this node's membership changes.
     pub(crate) membership_changed: tokio::sync::watch::Sender<()>,
-    /// Notified when this node starts or stops refusing proposals.
-    pub(crate) readiness_changed: Notify,
+    /// Notified when this node starts or stops refusing proposals, when a peer connects or disconnects, and
+    /// after each check of the topology.
+    pub(crate) status_changed: Notify,
     pub(crate) instances: Mutex<InstanceConnections>,
     pub(crate) writer_slots: Mutex<Vec<WriterSlotInfo>>,
     /// Notified when the writer slots or the connected instances change.
     pub(crate) topology_changed: Notify,
+    pub(crate) topology_timer: TopologyTimer,
     pub(crate) feed: SharedChangeFeed,
     pub(crate) reads: ReaderPool,
     pub(crate) bulk_payloads: Arc<BulkPayloadStore>,
@@ -125,6 +128,7 @@ impl StorageContext {
         membership: Membership,
         rows: &RowWriter,
         bulk_payloads: Arc<BulkPayloadStore>,
+        topology_timer: TopologyTimer,
         stop: CancellationToken,
     ) -> StorageContext {
         let (applied, durable) = (rows.applied().clone(), rows.durable().clone());
@@ -137,10 +141,11 @@ impl StorageContext {
             inbox: Inbox::default(),
             membership: Mutex::new(membership),
             membership_changed: tokio::sync::watch::Sender::new(()),
-            readiness_changed: Notify::new(),
+            status_changed: Notify::new(),
             instances: Mutex::new(InstanceConnections::new(Millis::try_from(opened).unwrap_or(Millis::MAX))),
             writer_slots: Mutex::new(Vec::new()),
             topology_changed: Notify::new(),
+            topology_timer,
             feed: SharedChangeFeed::new(applied.clone()),
             reads,
             bulk_payloads,

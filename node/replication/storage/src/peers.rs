@@ -2,9 +2,10 @@
 //! replies to the driver.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use node_core::ids::StorageId;
+use node_core::purge::PurgeStage;
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 
 use crate::inbox::DriverInput;
@@ -34,6 +35,7 @@ pub(crate) async fn maintain_connection(shared: Arc<StorageContext>, peer: Stora
                 retry = RETRY_FIRST;
                 let end = exchange_status(&shared, peer, sender, receiver).await;
                 *shared.peers[peer.0 as usize].lock() = None;
+                shared.status_changed.notify_one();
                 shared.inbox.push(DriverInput::PeerDown(peer));
                 let refusal = match &end {
                     Ok(refusal) => refusal.clone(),
@@ -78,6 +80,7 @@ async fn exchange_status(
         return Ok(None);
     }
     *shared.peers[peer.0 as usize].lock() = Some(sender.clone());
+    shared.status_changed.notify_one();
     // The last status sent and the last status received.
     let (mut last_sent, mut last_received) = (None, None);
     let mut status_changed = true;
@@ -89,11 +92,19 @@ async fn exchange_status(
         }
         status_changed |= last_sent.replace(status.clone()) != Some(status);
         let interval = match membership {
-            Membership::Member(_) if !std::mem::take(&mut status_changed) => IDLE_INTERVAL,
+            // The stages of purging advance with these exchanges.
+            Membership::Member(_)
+                if !std::mem::take(&mut status_changed)
+                    && *shared.purge_stage.lock() == PurgeStage::Active =>
+            {
+                IDLE_INTERVAL
+            }
             Membership::Member(_) | Membership::Lost(_) => STATUS_INTERVAL,
             Membership::Empty | Membership::Forming(_) => FORMING_INTERVAL,
         };
-        let next = tokio::time::sleep(interval);
+        // The exchanges with all peers happen at the same multiples of the interval, and so share a wake-up.
+        let due = (shared.to_millis(Instant::now()) + 1).next_multiple_of(interval.as_millis() as u64);
+        let next = tokio::time::sleep_until(shared.to_instant(due).into());
         tokio::pin!(next);
         loop {
             tokio::select! {

@@ -36,7 +36,6 @@ impl StorageDriver {
                 "rebuilding this storage node from the other storage nodes"
             );
         }
-        self.unpublished = true;
     }
 
     pub(crate) fn begin_copy(&mut self, base: VersionVector) {

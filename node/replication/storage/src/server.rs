@@ -246,8 +246,9 @@ fn dispatch_request(
                 reply.put(&mut WireWriter::with_version(&mut frame, connection.version));
             }
             let _ = connection.sender.send_encoded(connection.version, &frame);
-            if notification {
-                shared.topology_changed.notify_one();
+            match notification {
+                true => shared.topology_changed.notify_one(),
+                false => shared.topology_timer.reschedule(shared),
             }
         }
         Request::Applied(applied) => {

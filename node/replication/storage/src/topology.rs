@@ -1,39 +1,90 @@
 //! Tells all database instances which instances are connected and which are writers, and advances the
 //! low-water mark (the oldest snapshot still in use).
 
+use std::io;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_core::wire::CachedEncoding;
+use node_locks::Mutex;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
+use tokio::io::unix::AsyncFd;
 
 use crate::node_context::StorageContext;
 
-/// How often connected instances are checked for missed heartbeats. The shorter interval applies while one is
-/// unresponsive.
+/// How often connected instances are checked for missed heartbeats, unless the volume is idle. The shorter interval
+/// applies while one is unresponsive.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const UNRESPONSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Schedules the next check. On an idle volume, each heartbeat postpones the check until an instance would become
+/// unresponsive. A kernel timer allows that without waking the waiting thread, and Tokio's timers do not.
+pub(crate) struct TopologyTimer {
+    timer: AsyncFd<OwnedFd>,
+    /// Locked while the timer is set, so that an outdated deadline cannot replace a newer one.
+    checked_at: Mutex<Instant>,
+}
+
+impl TopologyTimer {
+    #[allow(unsafe_code, reason = "Tokio has no safe way to register a file descriptor")]
+    pub(crate) fn new() -> io::Result<TopologyTimer> {
+        let timer =
+            timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        // SAFETY: an `OwnedFd` stays open, and refers to the same timer, until it is dropped.
+        let timer = unsafe { AsyncFd::register(timer) }?;
+        Ok(TopologyTimer { timer, checked_at: Mutex::new(Instant::now()) })
+    }
+
+    pub(crate) fn reschedule(&self, shared: &StorageContext) {
+        let checked_at = self.checked_at.lock();
+        let (unchanged_until, any_silent) = {
+            let instances = shared.instances.lock();
+            (instances.registry.unchanged_until(), instances.registry.any_silent)
+        };
+        let is_idle = || shared.feed.end() == *shared.low.lock() && !shared.reads.has_waiting_reads();
+        let due = match unchanged_until {
+            Some(until) if is_idle() => shared.to_instant(until),
+            _ if any_silent => *checked_at + UNRESPONSIVE_CHECK_INTERVAL,
+            _ => *checked_at + CHECK_INTERVAL,
+        };
+        // A delay of zero would stop the timer.
+        let delay = due.saturating_duration_since(Instant::now()).max(Duration::from_nanos(1));
+        let it_value = Timespec::try_from(delay).expect("the delay is a few seconds at most");
+        let once = Itimerspec { it_interval: Timespec::default(), it_value };
+        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)
+            .expect("the timer and its delay are valid");
+    }
+
+    async fn expired(&self) {
+        // Setting the timer again resets its count, so it need not be read.
+        if let Ok(mut ready) = self.timer.readable().await {
+            ready.clear_ready();
+        }
+    }
+}
+
 /// Broadcasts topology changes until the task is dropped.
 pub(crate) async fn run_topology_loop(shared: Arc<StorageContext>) {
-    let mut tick = CHECK_INTERVAL;
+    let timer = &shared.topology_timer;
     loop {
-        let idle = shared.instances.lock().registry.is_empty();
-        if idle && *shared.low.lock() == shared.feed.end() {
-            shared.topology_changed.notified().await;
-        } else {
-            // Wake up on a topology change or after the interval.
-            drop(tokio::time::timeout(tick, shared.topology_changed.notified()).await);
+        timer.reschedule(&shared);
+        tokio::select! {
+            () = timer.expired() => {}
+            () = shared.topology_changed.notified() => {}
         }
         let now = Instant::now();
+        *timer.checked_at.lock() = now;
         shared.reads.expire(now, shared.stall_reason.lock().as_deref());
         let writer_slots = shared.writer_slots.lock().clone();
-        let (topology, connections, low, silence) = {
+        let (topology, connections, low) = {
             let mut instances = shared.instances.lock();
             let topology = instances.registry.topology_update(&writer_slots, shared.to_millis(now));
             let low = instances.registry.low_water_mark(&shared.feed.end(), shared.to_millis(now)).clone();
-            (topology, instances.instance_connections(), low, instances.registry.any_silent)
+            (topology, instances.instance_connections(), low)
         };
-        tick = if silence { UNRESPONSIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };
         let low = shared.reads.limit_low_water_mark(&low);
         if *shared.low.lock() != low {
             shared.feed.set_low_water_mark(&low);
@@ -46,5 +97,6 @@ pub(crate) async fn run_topology_loop(shared: Arc<StorageContext>) {
                 let _ = connection.sender.send_encoded(version, &message.encode_for_version(version));
             }
         }
+        shared.status_changed.notify_one();
     }
 }

@@ -40,7 +40,6 @@ impl StorageDriver {
         *self.shared.delivered.lock() = self.state_machine.deletable_history_position();
         if full != self.disk_full.is_some() {
             tracing::warn!(full, "this storage node's disk became full or has free space again");
-            self.unpublished = true;
         }
         self.disk_full = full.then(|| self.shared.disk_full_message());
         self.resize_log(headroom);
