@@ -212,7 +212,7 @@ fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
 fn damage_largest_table(dir: &Path) -> String {
     let entries =
         |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let tables = entries(dir.join("rows/keyspaces/1/tables"));
+    let tables = entries(dir.join("rows/keyspaces")).flat_map(|keyspace| entries(keyspace.join("tables")));
     let table =
         tables.max_by_key(|path| path.metadata().expect("it exists").len()).expect("there are tables");
     let file = std::fs::File::options().read(true).write(true).open(&table).expect("it opens");
