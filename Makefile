@@ -358,8 +358,13 @@ upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under
 
 bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
 	@bench/run.sh
-	@bench/run.sh --threads 64 --seconds 5 --subjects multi,sync \
-	  --tests oltp_update_index,oltp_write_only,oltp_read_write,oltp_insert --output bench/results-64.md
+	@$(MAKE) bench-keys
+
+update_tests := oltp_update_index,oltp_write_only,oltp_read_write
+uniform_tests := oltp_update_index:uniform,oltp_write_only:uniform,oltp_read_write:uniform
+bench-keys: ## Compare multi-master writes with Galera, for sysbench's default keys and uniform ones, with 8 and 64 clients
+	@for clients in 8 64; do bench/run.sh --threads $$clients --seconds 3 --rounds 6 --subjects multi,sync \
+	  --tests $(update_tests),$(uniform_tests),oltp_insert --output bench/results-$$clients.md || exit; done
 
 bench-writers: ## Compare multi-master clusters of 2 to 16 writers
 	@bench/run.sh --threads 16 --seconds 5 --subjects multi,multi-2,multi-4,multi-8,multi-16 --tests oltp_update_index,oltp_insert \
