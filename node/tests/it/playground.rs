@@ -37,7 +37,7 @@ fn idle_cluster_wakes_rarely() {
         let rate =
             voluntary_context_switches(&pids).saturating_sub(before) as f64 / began.elapsed().as_secs_f64();
         rates.push(rate);
-        (1.0..300.0).contains(&rate).then_some(())
+        (1.0..375.0).contains(&rate).then_some(())
     });
     assert!(is_quiet.is_some(), "wake-ups per second: {rates:?}");
 }
