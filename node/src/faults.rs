@@ -28,7 +28,7 @@ pub(crate) use freeze::exempt_this_thread;
 
 /// How often the file is read during a fault.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Whoever starts a fault then requests the node's status, which makes the node read the file at once.
+/// The command that starts a fault then requests the node's status, which makes the node read the file at once.
 const POLL_INTERVAL_WITHOUT_FAULT: Duration = Duration::from_secs(3);
 /// In a pod, `/tmp` is an `emptyDir` volume, which outlasts the container.
 const POD_FAULT_FILE: &str = "/tmp/borealis-fault.json";

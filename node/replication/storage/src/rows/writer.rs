@@ -409,8 +409,8 @@ impl RowWriter {
         }
     }
 
-    /// Writes sorted rows as one SSTable for each tree. Returns false if a tree
-    /// failed on a row, which is now quarantined. Some of the other rows may have been written.
+    /// Writes sorted rows as one SSTable for each tree. Returns false if a tree failed on a row, which is now
+    /// quarantined. Some of the other rows may have been written.
     fn write_rows(&self, rows: &[SortedRow<'_>]) -> Result<bool, RowStoreError> {
         let mut by_tree: BTreeMap<TreeId, Vec<_>> = BTreeMap::new();
         for index in split_by_index(rows) {
