@@ -25,6 +25,10 @@ set_source_password() {
   k create secret generic source --from-literal=username=admin --from-literal="password=$1" \
     --from-literal="ca.crt=$(secret_key shop-admin ca.crt)" --dry-run=client -o yaml | k apply -f - >/dev/null
 }
+apply_follower() { # FILE POSITION
+  manifest follower "{instances: 1, storage: {nodes: 3, size: 1Gi}, deleteVolumes: true, service: {type: NodePort},
+    replication: {host: shop-cluster, secretName: source, logFile: $1, logPosition: $2}}" | k apply -f - >/dev/null
+}
 follower_has_rows() { [ "$(query_follower 'SELECT GROUP_CONCAT(id ORDER BY id) FROM copied')" = "$1" ]; }
 follower_has_no_source() {
   local rows
@@ -39,8 +43,7 @@ inbound_replication() {
     "$(manifest wrong '{mode: MultiMaster, replication: {host: db, secretName: source, autoPosition: true}}')"
   read -r file position _ < <(query_shop 'SHOW MASTER STATUS')
   query_shop 'CREATE TABLE copied (id INT PRIMARY KEY); INSERT INTO copied VALUES (1)'
-  manifest follower "{instances: 1, storage: {nodes: 3, size: 1Gi}, deleteVolumes: true, service: {type: NodePort},
-    replication: {host: shop-cluster, secretName: source, logFile: $file, logPosition: $position}}" | k apply -f - >/dev/null
+  apply_follower "$file" "$position"
   expect "follower is Ready without its source" becomes_ready follower || return
   expect "follower: a missing Secret is reported" replication_becomes '^SetupFailed Secret source does not exist'
   set_source_password wrong

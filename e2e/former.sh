@@ -1,18 +1,28 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # Upgrades from a former release under load, sourced by run.sh: UPGRADES times its chart and a cluster of it are installed
 # anew, then the operator is upgraded to today's, and then the cluster. FORMER is its commit.
-# The group helm_upgrade upgrades only the operator. FORMER_PROGRAMS names a directory
+# The group helm_upgrade upgrades only the operator. former_writers upgrades a multi-master cluster, and former_replicas
+# a source, its replica and the green of a blue/green deployment. FORMER_PROGRAMS names a directory
 # with the release's borealis-node and borealis-operator, which are otherwise built.
 
 former=${FORMER:-953ef068}
 UPGRADE_BREAK_MS=1000 # The longest time without a write.
 
-load_former() { # image
+former_image=${image%:*}:$former
+
+load_former() {
   local programs
   programs=${FORMER_PROGRAMS:-$("$here/programs.sh" "$former")} || return 1
   rm -rf "$work/former"
   mkdir -p "$work/former" && git -C "$root" archive "$former" charts examples | tar -xC "$work/former" || return 1
-  release_image "$work/former.tar" "$1" "$programs"/borealis-{node,operator} && load_image "$work/former.tar"
+  release_image "$work/former.tar" "$former_image" "$programs"/borealis-{node,operator} && load_image "$work/former.tar"
+}
+has_former() { # Fails if the group cannot run.
+  [ -z "${BOREALIS_IMAGE:-}" ] || {
+    say "left out: BOREALIS_IMAGE has no former release"
+    return 1
+  }
+  [ -e "$work/former.tar" ] || expect "there is the release $former" load_former
 }
 chart() { # upgrade|install DIRECTORY IMAGE [arguments]
   "$helm" "$1" borealis "$2/charts/borealis-operator" -n "$system" --wait --timeout 120s \
@@ -20,13 +30,36 @@ chart() { # upgrade|install DIRECTORY IMAGE [arguments]
 }
 # Prints an example of the release without its archive, which takes CPU time.
 former_example() { sed '/^  backtrackWindow:/d' "$work/former/examples/$1.yaml"; }
-install_former() { # image
+install_former_chart() {
   "$helm" uninstall borealis -n "$system" --wait >/dev/null
   kubectl get crd -o name | grep '\.borealis\.dev$' | xargs -r kubectl delete --timeout=60s >/dev/null
-  chart install "$work/former" "$1" || return 1
-  former_example single-master | k apply -f - >/dev/null && becomes_ready shop || return 1
-  open_to_outside shop
-  from_pod shop setup shop-cluster:3306
+  chart install "$work/former" "$former_image"
+}
+install_former() { # EXAMPLE CLUSTER SERVICE
+  install_former_chart || return 1
+  former_example "$1" | k apply -f - >/dev/null && becomes_ready "$2" || return 1
+  open_to_outside "$2"
+  from_pod "$2" setup "$3:3306"
+}
+
+# start_writes CLUSTER SERVICE...: a client writes through one of the Services until stop_writes.
+start_writes() {
+  local service addresses
+  addresses=$(for service in "${@:2}"; do outside_address "$service" && echo; done | xargs | tr ' ' ,)
+  exec 4> >(
+    while read -r line; do export "${line?}"; done < <(credentials "$1")
+    exec "$target/e2e-client" watch "$addresses" "$(now_ms)" >"$work/watch" 2>&1
+  )
+  writes=$!
+}
+stop_writes() {
+  exec 4>&-
+  wait "$writes"
+}
+start_checker() { # CLUSTER
+  "$target/e2e-check" kubernetes --namespace "$namespace" --cluster "$1" --through "$outside" --no-faults --clients 2 \
+    --pace-ms 20 --seconds "${UPGRADE_SECONDS:-100}" >"$work/check" 2>&1 4>&- &
+  checker=$!
 }
 
 # The longest time without a write that ended after that moment.
@@ -78,18 +111,11 @@ rolled() {
 }
 
 one_upgrade() { # number: a line of figures
-  local address client check arguments=()
+  local writes checker arguments=()
   [ $(($1 % 2)) = 0 ] || arguments=(--reuse-values)
-  expect "$1: a cluster of $former" install_former "$former_image" || return
-  address=$(outside_address shop-cluster)
-  exec 4> >(
-    while read -r line; do export "${line?}"; done < <(credentials shop)
-    exec "$target/e2e-client" watch "$address" "$(now_ms)" >"$work/watch" 2>&1
-  )
-  client=$!
-  "$target/e2e-check" kubernetes --namespace "$namespace" --cluster shop --through "$outside" --no-faults --clients 2 \
-    --pace-ms 20 --seconds "${UPGRADE_SECONDS:-100}" >"$work/check" 2>&1 4>&- &
-  check=$!
+  expect "$1: a cluster of $former" install_former single-master shop shop-cluster || return
+  start_writes shop shop-cluster
+  start_checker shop
   expect "$1: helm upgrade ${arguments[*]} restarts no pod" operator_upgraded "${arguments[@]}"
   expect "$1: the cluster's own upgrade" rolled aurora upgrade -c shop
   if [ "$1" = 1 ]; then
@@ -98,10 +124,9 @@ one_upgrade() { # number: a line of figures
   fi
   expect "$1: other resources" rolled k patch auroracluster shop --type merge \
     -p '{"spec":{"instanceTemplate":{"resources":{"requests":{"cpu":"30m"}}}}}'
-  exec 4>&-
-  wait "$client"
+  stop_writes
   expect "$1: no write is lost" lost_nothing "$work/watch"
-  wait "$check"
+  wait "$checker"
   expect "$1: what clients saw is possible" possible $?
   expect "$1: deletion leaves only the volumes" delete_cluster shop
   free_volumes
@@ -116,13 +141,90 @@ possible() { # exit code of e2e-check
 }
 
 former() {
-  [ -z "${BOREALIS_IMAGE:-}" ] || {
-    say "left out: BOREALIS_IMAGE has no former release"
-    return
-  }
-  local number heir former_image=${image%:*}:$former
-  expect "there is the release $former" load_former "$former_image" || return
+  local number heir
+  has_former || return
   for ((number = 1; number <= ${UPGRADES:-2}; number++)); do one_upgrade "$number" || return; done
+}
+
+# --- former_writers and former_replicas ---------------------------------------------------------------------
+upgrade_operator() { # CLUSTER...
+  local cluster
+  chart upgrade "$root" "$image" || return 1
+  for cluster; do wait_until 90 "today's operator manages $cluster" is_adopted "$cluster" || return 1; done
+}
+cluster_images() { k get pods -l "app.kubernetes.io/instance=$1" -o jsonpath='{range .items[*]}{.spec.containers[0].image}{"\n"}{end}' | sort -u; }
+upgrade_cluster() { # CLUSTER
+  local began
+  began=$(now_ms)
+  [ "$(cluster_images "$1")" = "$former_image" ] && aurora upgrade -c "$1" --timeout 5m && becomes_ready "$1" \
+    && [ "$(cluster_images "$1")" = "$image" ] || {
+    cluster_images "$1"
+    return 1
+  }
+  echo "no write for $(longest_break "$began") ms at most, $((($(now_ms) - began) / 1000)) s"
+}
+
+former_writers() {
+  local writes checker
+  has_former || return
+  expect "a multi-master cluster of $former" install_former multi-master orders orders-0 || return
+  start_writes orders orders-0 orders-1 orders-2
+  start_checker orders
+  expect "orders: the operator is upgraded" upgrade_operator orders
+  expect "orders: the cluster is upgraded" upgrade_cluster orders
+  stop_writes
+  expect "orders: no write is lost" lost_nothing "$work/watch"
+  wait "$checker"
+  expect "orders: what clients saw is possible" possible $?
+}
+
+# The cluster shop, the cluster follower that replicates from it, and the deployment upgrade. The table has no key, so
+# that a write that is applied twice shows.
+install_former_replicas() {
+  local file position
+  install_former_chart && apply_source_cluster || return 1
+  read -r file position _ < <(query_shop 'SHOW MASTER STATUS')
+  query_shop 'CREATE TABLE borealis_e2e (id BIGINT, worker VARCHAR(64))' || return 1
+  set_source_password "$(secret_key shop-admin password)"
+  apply_follower "$file" "$position" && k apply -f - <<X || return 1
+apiVersion: borealis.dev/v1alpha1
+kind: AuroraBlueGreen
+metadata: {name: upgrade}
+spec: {blue: shop}
+X
+  becomes_ready follower && replication_becomes '^ReplicationRunning' && green_is_available
+}
+green_is_available() { k wait aurorabluegreen/upgrade --for=jsonpath='{.status.phase}'=Available --timeout=3m; }
+summarize_rows() { query_at "$1" "$2" "SELECT COUNT(*), SUM(id) FROM borealis_e2e WHERE id < $3"; } # SERVICE SECRET ID
+# has_rows SERVICE SECRET ID SUMMARY: the rows below this ID have this summary.
+has_rows() {
+  summary_matches() { [ -n "$4" ] && [ "$(summarize_rows "${@:1:3}")" = "$4" ]; }
+  wait_until 60 "$1 has the rows $4" summary_matches "$@" || {
+    summarize_rows "${@:1:3}"
+    return 1
+  }
+  echo "${4%$'\t'*} rows"
+}
+
+former_replicas() {
+  local writes green cluster end rows
+  has_former || return
+  expect "a source, a replica and a blue/green deployment of $former" install_former_replicas || return
+  green=$(deployment_field upgrade .status.green)
+  start_writes shop shop-cluster
+  expect "the operator is upgraded" upgrade_operator shop follower "$green"
+  # The new release first follows the former one, and then the former release follows the new one.
+  for cluster in follower shop "$green"; do expect "$cluster is upgraded while it replicates" upgrade_cluster "$cluster"; done
+  stop_writes
+  expect "shop: no write is lost" lost_nothing "$work/watch"
+  end=$(now_ms)
+  rows=$(summarize_rows shop-cluster shop-admin "$end")
+  expect "follower has each row once" has_rows follower-cluster follower-admin "$end" "$rows"
+  k delete auroracluster follower --wait=false >/dev/null
+  k delete secret source >/dev/null
+  expect "green is still available" green_is_available || return
+  expect "a switchover under load loses and repeats no write" switch_over_under_load shop "$green" || return
+  expect "green has each row once" has_rows shop-cluster shop-admin "$end" "$rows"
 }
 
 # --- helm_upgrade ------------------------------------------------------------------------------------------
@@ -156,13 +258,9 @@ snapshot_by_annotation() { # CLUSTER
 }
 
 helm_upgrade() {
-  [ -z "${BOREALIS_IMAGE:-}" ] || {
-    say "left out: BOREALIS_IMAGE has no former release"
-    return
-  }
   local writer
-  expect "there is the release $former" load_former "${image%:*}:$former" || return
-  expect "shop runs under the chart of $former" install_former "${image%:*}:$former" || return
+  has_former || return
+  expect "shop runs under the chart of $former" install_former single-master shop shop-cluster || return
   expect "orders and small run under the chart of $former" apply_former_examples || return
   pods_and_templates >"$work/pods-before"
   expect "helm upgrade installs today's chart" chart upgrade "$root" "$image" --reuse-values || return
