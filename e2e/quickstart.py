@@ -172,7 +172,7 @@ def check_storage_recovery(shop: Client) -> str:
 
 def readme_steps() -> list[Step]:
     """Return the README's steps on kind. docs.sh skips them, and some of them are in its text."""
-    text = README.read_text().partition("\n## Run without Kubernetes")[0]
+    text = README.read_text().partition("\n### Without Kubernetes")[0]
     start, faults = parse(text)
     *preparation, watch = start.commands.splitlines(keepends=True)
     (deletion,) = re.findall(r"Run `(kubectl [^`]+)` in a second terminal", text)
