@@ -18,7 +18,7 @@ import pieces
 from comparison import NO_REFERENCE
 from explanations import explain, rules
 from page import put
-from report import Report
+from report import Report, combine_pieces
 from servers import KEPT, MYSQL_RELEASES, ROOT, mysql_home, mysql_version, run
 from suites import Tools
 from workloads import WORKLOADS
@@ -49,7 +49,7 @@ def parse_options() -> argparse.Namespace:
     add("--seconds", type=int, help="the time limit for each script")
     add("--count", "--statements", type=int, help="how many cases to generate, or how many writers to kill")
     add("--seed", type=int, default=DEFAULT_SEED, help="the same seed generates the same cases")
-    add("--again", action="store_true", help="use the results of the last run, such as after a change of the rules")
+    add("--again", action="store_true", help="use the last results, such as those of --check, or with other rules")
     add("--no-cache", action="store_true", help="make --check run MySQL even if its result is cached")
     add("--output", type=Path, default=ROOT / "docs/internals/compatibility-results.md", help="the page to write")
     add_mode(
@@ -96,7 +96,9 @@ def write_details(part: str, report: Report) -> None:
 
 def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
     saved = KEPT / f"{part}.json"
-    if options.again:
+    if part in pieces.PIECES:
+        report = combine_pieces(parts.TITLES[part], [measure(piece, options, tools) for piece in pieces.PIECES[part]])
+    elif options.again:
         report = Report.load(saved)
     else:
         commit = run("git", "-C", ROOT, "describe", "--always", "--dirty=+", "--exclude=*").strip()

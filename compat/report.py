@@ -3,7 +3,7 @@
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -57,6 +57,21 @@ class Report:
 
 def percent(part: int, total: int, digits: int = 1) -> str:
     return f"{100 * part / max(total, 1):.{digits}f} %"
+
+
+def suite_row(title: str, identical: int, total: int) -> str:
+    return f"| {title} | {identical:,} of {total:,} tests that pass on MySQL | {percent(identical, total)} |"
+
+
+def combine_pieces(title: str, reports: Sequence[Report]) -> Report:
+    """Returns the report of a divided suite. Its row has the date of the last piece."""
+    commits = sorted({report.origin.rpartition(" | ")[2] for report in reports})
+    if len(commits) != 1:
+        raise SystemExit(f"{title}: its pieces were measured on {' and '.join(commits)}. Run the suite again.")
+    identical = sum(int(report.row.split(" | ")[1].split()[0].replace(",", "")) for report in reports)
+    total = sum(report.cases for report in reports)
+    differences = [one for report in reports for one in report.differences]
+    return Report(suite_row(title, identical, total), total, differences, origin=reports[-1].origin)
 
 
 def line_differences(mysql: Iterable[str], borealis: Iterable[str]) -> list[Difference]:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from report import Difference, Report, line_differences, percent
+from report import Difference, Report, line_differences, suite_row
 from servers import Borealis, MySql, run
 
 DJANGO, SQLALCHEMY, GO_DRIVER = "5.2.20", "2.0.59", "v1.11.0"
@@ -238,8 +238,7 @@ def compare_outcomes(title: str, mysql: Outcome, borealis: Outcome) -> Report:
         # Only Borealis makes the suite skip these tests, or end before them.
         differences.append(Difference("tests that do not run", case=str(identical - borealis.passed)))
         identical = borealis.passed
-    found = f"{identical:,} of {mysql.passed:,} tests that pass on MySQL"
-    return Report(f"| {title} | {found} | {percent(identical, mysql.passed)} |", mysql.passed, differences)
+    return Report(suite_row(title, identical, mysql.passed), mysql.passed, differences)
 
 
 # By their names: what the page calls them, and what plays them. Only the suites of pieces.py use the selection.
