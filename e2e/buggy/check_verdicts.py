@@ -62,6 +62,7 @@ LEDGER = [
 # The findings of server.py in single-master mode, and the additional ones with several writers.
 SERVER_FINDINGS = {
     "race: POST /redeem with a later one",
+    "race: POST /withdrawals with another idempotency key",
     "half-applied: POST /transfers",
     "silently-lost: POST /ratings",
     "failed-but-applied: POST /comments",

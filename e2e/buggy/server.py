@@ -85,6 +85,15 @@ def transfer(body: Body) -> Answer:
         return 200, {"rows": sql.execute(debit) + sql.execute(credit) if is_new(sql, body) else 2}
 
 
+def withdraw(body: Body) -> Answer:
+    """The idempotency key prevents a lost update only if a request races with its own retry."""
+    with transaction() as sql:
+        if sql.execute("INSERT IGNORE INTO idempotency_keys VALUES (%s)", [body["key"]]):
+            sql.execute("SELECT balance FROM accounts WHERE id = 1" + LOCK)
+            sql.execute("UPDATE accounts SET balance = %s WHERE id = 1", [sql.fetchall()[0][0] - 5])
+    return 200, {}
+
+
 def rate(body: Body) -> Answer:
     with contextlib.suppress(*([] if IS_FIXED else [pymysql.Error])), transaction() as sql:
         if is_new(sql, body):
@@ -115,6 +124,7 @@ ROUTES: dict[str, Callable[[Body], Answer]] = {
     "/redeem": redeem,
     "/bookings": book,
     "/transfers": transfer,
+    "/withdrawals": withdraw,
     "/ratings": rate,
     "/comments": comment,
     "/form": show_form,
@@ -136,7 +146,8 @@ def answer(path: str, body: Body) -> Answer:
 
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
-        status, body = answer(self.path, json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        status, body = answer(self.path, request | {"key": self.headers["Idempotency-Key"]})
         self.send_response(status)
         self.send_header("Content-Length", str(len(text := json.dumps(body).encode())))
         self.end_headers()
@@ -148,9 +159,10 @@ class Handler(BaseHTTPRequestHandler):
 
 def send(path: str, expected: int, method: str = "POST", **body: str) -> Any:
     connection = HTTPConnection(os.environ["SERVER_URL"].removeprefix("http://"))
-    connection.request(
-        method, path, json.dumps({"id": uuid.uuid4().hex, **body}), {"Authorization": f"Bearer {BEARER}"}
-    )
+    headers = {"Authorization": f"Bearer {BEARER}"}
+    if path == "/withdrawals":
+        headers["Idempotency-Key"] = uuid.uuid4().hex
+    connection.request(method, path, json.dumps({"id": uuid.uuid4().hex, **body}), headers)
     response = connection.getresponse()
     if response.status != expected:
         sys.exit(f"{path} answered {response.status}")
@@ -164,6 +176,7 @@ def test() -> None:
         send("/redeem", expected, cart=cart)
     send("/bookings", 201)
     send("/transfers", 200)
+    send("/withdrawals", 200)
     send("/ratings", 201)
 
 

@@ -1,7 +1,7 @@
 //! A recorded request, and the name by which a report calls it.
 
 use bytes::Bytes;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::http::request::Parts;
 use serde_json::Value;
 
@@ -55,6 +55,18 @@ impl Request {
         self.head.method.is_idempotent() && !self.is_safe()
     }
 
+    /// Returns the same operation as another client would send it, if a header has an idempotency key. Only one
+    /// character changes, so that a UUID stays valid.
+    pub(crate) fn with_other_idempotency_key(&self) -> Option<Self> {
+        let mut head = self.head.clone();
+        let (_, value) = head.headers.iter_mut().find(|(name, _)| name.as_str().contains("idempotency"))?;
+        let mut key = value.as_bytes().to_vec();
+        let last = key.iter_mut().rfind(|byte| byte.is_ascii_alphanumeric())?;
+        *last = if last.eq_ignore_ascii_case(&b'f') { b'e' } else { b'f' };
+        *value = HeaderValue::from_bytes(&key).ok()?;
+        Some(Self { head, body: self.body.clone() })
+    }
+
     pub(crate) fn has_method_of(&self, other: &Self) -> bool {
         self.head.method == other.head.method
     }
@@ -98,6 +110,19 @@ impl Request {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_idempotency_key_differs_and_keeps_its_format() {
+        for (name, key, expected) in [
+            ("Idempotency-Key", "\"7c9e6679-7425\"", Some("\"7c9e6679-742f\"")),
+            ("X-Idempotency-Token", "7C9F", Some("7C9e")),
+            ("Idempotency-Key", "", None),
+            ("X-Api-Key", "7c9e", None),
+        ] {
+            let other = Request::of("POST", "/orders", &[(name, key)], "").with_other_idempotency_key();
+            assert_eq!(other.as_ref().map(|it| it.head.headers[name].to_str().unwrap()), expected);
+        }
+    }
 
     #[test]
     fn name_has_the_operation_but_no_id_and_no_token() {

@@ -32,6 +32,8 @@ pub(super) const PAIR_ATTEMPTS: usize = 2;
 pub(super) struct Subject {
     pub(super) exchange: Exchange,
     pub(super) program: Program,
+    /// The request with another idempotency key, if it has one.
+    pub(super) with_other_key: Option<Program>,
     /// The position of the first request of the same kind.
     pub(super) kind: usize,
     /// Identifies the kind in every recording.
@@ -114,11 +116,12 @@ pub(super) fn subjects(
         let (kind, identity) = same
             .map(|it| (it.kind, it.identity.clone()))
             .unwrap_or_else(|| (subjects.len(), format!("{} {}\n", exchange.id.name, exchange.id.ordinal)));
-        let program = Program { invocation: Invocation::Request(exchange.request.clone()), writer: 0 };
+        let program = |request| Program { invocation: Invocation::Request(request), writer: 0 };
         subjects.push(Subject {
             is_read: is_read(&exchange),
+            program: program(exchange.request.clone()),
+            with_other_key: exchange.request.with_other_idempotency_key().map(Arc::new).map(program),
             exchange,
-            program,
             kind,
             identity,
             all_changes,
@@ -144,6 +147,8 @@ pub(super) struct Candidate {
     pub(super) pairs: Vec<[usize; 2]>,
     /// Whether the tests expect the later request to be refused.
     pub(super) has_refusal: bool,
+    /// Whether the later request gets another idempotency key.
+    pub(super) has_other_key: bool,
 }
 
 /// Returns the refusals first, and then the requests that were closest in the tests.
@@ -175,7 +180,9 @@ pub(super) fn candidates(subjects: &[Subject]) -> Vec<Candidate> {
             (pair.map(|index| subjects[index].kind), subjects[pair[1]].exchange.response.is_failure());
         match candidates.iter_mut().find(|known| known.kinds == kinds) {
             Some(known) => known.pairs.push(pair),
-            None => candidates.push(Candidate { kinds, pairs: vec![pair], has_refusal }),
+            None => {
+                candidates.push(Candidate { kinds, pairs: vec![pair], has_refusal, has_other_key: false })
+            }
         }
     }
     candidates

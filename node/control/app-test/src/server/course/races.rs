@@ -29,14 +29,17 @@ impl Course<'_, '_> {
         Ok(state.map(|state| Start { state, ..start }))
     }
 
-    fn race(&self, Candidate { kinds, pairs, .. }: &Candidate) -> Tested {
+    fn race(&self, Candidate { kinds, pairs, has_other_key, .. }: &Candidate) -> Tested {
         let start = self.baselines[&kinds[0]].plan.start.clone().expect("a request has a start");
-        if start.goal.is_some() && pairs[0][0] != pairs[0][1] {
+        if start.goal.is_some() && (pairs[0][0] != pairs[0][1] || *has_other_key) {
             return Ok((Verdict::new(Outcome::NotExercised, "The recorded request has expired."), None));
         }
         for &pair in pairs.iter().take(PAIR_ATTEMPTS) {
             let Some(start) = self.start_of(pair, start.clone())? else { continue };
-            let plan = self.plan_for(&pair.map(|index| &self.subjects[index]), start);
+            let mut plan = self.plan_for(&pair.map(|index| &self.subjects[index]), start);
+            if let Some(rival) = self.subjects[pair[1]].with_other_key.as_ref().filter(|_| *has_other_key) {
+                plan.programs[1] = rival;
+            }
             if let Some((verdict, run)) = Pair::new(self.runner, plan).test()? {
                 return Ok((verdict, Some(run)));
             }
@@ -48,6 +51,7 @@ impl Course<'_, '_> {
         let [earlier, later] = candidate.pairs[0];
         let [one, other] = [earlier, later].map(|index| &self.subjects[index]);
         let (rival, identity) = match other.name() {
+            _ if candidate.has_other_key => ("another idempotency key", "other key"),
             _ if earlier == later => ("itself", ""),
             name if name == one.name() => ("a later one", other.identity.as_str()),
             name => (name, other.identity.as_str()),
@@ -73,9 +77,16 @@ impl Course<'_, '_> {
         }
     }
 
-    /// Races a request with itself.
+    /// Races a request with itself. A server discards a repetition with the same idempotency key, which would hide the
+    /// races between two clients.
     pub(super) fn test_repetition(&mut self, kind: usize) -> Result<(), TestError> {
-        let candidate = Candidate { kinds: [kind; 2], pairs: vec![[kind; 2]], has_refusal: false };
-        if self.baselines.contains_key(&kind) { self.test_race(&candidate) } else { Ok(()) }
+        for has_other_key in [false, true] {
+            let is_possible = !has_other_key || self.subjects[kind].with_other_key.is_some();
+            if is_possible && self.baselines.contains_key(&kind) {
+                let pairs = vec![[kind; 2]];
+                self.test_race(&Candidate { kinds: [kind; 2], pairs, has_refusal: false, has_other_key })?;
+            }
+        }
+        Ok(())
     }
 }
