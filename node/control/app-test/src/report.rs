@@ -328,9 +328,9 @@ impl<'a> Report<'a> {
     fn require_judgement(&self) -> Result<(), TestError> {
         let is_unknown = |id: &&String| self.count(|result| result.id == **id) == 0;
         let text = match self.options.only.iter().find(is_unknown) {
-            Some(id) => {
-                format!("--only {id} names no scenario of this program, in this mode and with these options")
-            }
+            Some(id) => format!(
+                "--only {id} names no scenario of this program, in this mode and with these options. An ID changes with its transaction's statements, so after a fix, run without --only"
+            ),
             None if self.count(|result| result.verdict.judged || result.is_failure) > 0 => return Ok(()),
             None if self.count(|result| result.verdict.outcome != Outcome::NotExercised) == 0 => {
                 "no scenario was exercised".to_owned()

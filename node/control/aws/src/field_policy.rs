@@ -14,7 +14,7 @@ use crate::xml::Xml;
 /// Fields that are refused unless the action lists them, and the reason. `Name=value` refuses only that value.
 pub(crate) const REFUSED: [(&str, &str); 13] = [
     ("GlobalClusterIdentifier EnableGlobalWriteForwarding", "global clusters are not supported"),
-    ("ReplicationSourceIdentifier", "a cluster cannot replicate from another database"),
+    ("ReplicationSourceIdentifier", "set a source with mysql.rds_set_external_source instead"),
     (
         "ScalingConfiguration",
         "Aurora Serverless v1 is not supported; use ServerlessV2ScalingConfiguration instead",
