@@ -2,11 +2,12 @@
 # Checks of spec.replication and of blue/green deployments, sourced by run.sh.
 
 # The cluster shop is the source, and the first blue. Its Secret and its Services outlive it.
-apply_source_cluster() {
-  manifest shop '{instances: 2, storage: {nodes: 3, size: 1Gi}, backtrackWindow: 1h, deleteVolumes: true,
-    parameters: {binlog_format: ROW}, service: {type: NodePort}, endpoints: {reports: {onlyReaders: true}},
-    users: [{name: web, grants: [{database: app, privileges: [SELECT]}]}]}' | k apply -f - >/dev/null \
-    && becomes_ready shop
+apply_source_cluster() { # [FIELDS]
+  manifest shop "{instances: 2, storage: {nodes: 3, size: 1Gi}, backtrackWindow: 1h, deleteVolumes: true,
+    parameters: {binlog_format: ROW}, service: {type: NodePort}, endpoints: {reports: {onlyReaders: true}}, ${1:-}}" \
+    | k apply -f - >/dev/null && becomes_ready shop || return 1
+  # On a busy host, kube-proxy can take longer than Ready allows for.
+  wait_until 30 "the cluster endpoint responds" query_shop 'SELECT 1'
 }
 secret_key() { k get secret "$1" -o go-template="{{base64decode (index .data \"$2\")}}"; }     # SECRET KEY
 query_at() { mysql_at "$1" "$(secret_key "$2" password)" --connect-timeout=3 -N app -e "$3"; } # SERVICE SECRET SQL
@@ -140,7 +141,7 @@ user_logs_in() { mysql_at shop-cluster "$1" -u web app -e 'SELECT 1 FROM boreali
 
 blue_green() {
   local blue=shop green round addresses password seed=${FAULT_SEED:-1} options fault
-  expect "shop is Ready" apply_source_cluster || return
+  expect "shop is Ready" apply_source_cluster 'users: [{name: web, grants: [{database: app, privileges: [SELECT]}]}]' || return
   inbound_replication
   # The table has no key, so that a write that is applied twice shows.
   query_shop 'CREATE TABLE borealis_e2e (id BIGINT, worker VARCHAR(64))'

@@ -179,7 +179,7 @@ former_writers() {
 }
 
 # The cluster shop, the cluster follower that replicates from it, and the deployment upgrade. The table has no key, so
-# that a write that is applied twice shows.
+# that a write that is applied twice shows. follower starts without a dump, so shop must have no data or users yet.
 install_former_replicas() {
   local file position
   install_former_chart && apply_source_cluster || return 1
@@ -195,6 +195,13 @@ X
   becomes_ready follower && replication_becomes '^ReplicationRunning' && green_is_available
 }
 green_is_available() { k wait aurorabluegreen/upgrade --for=jsonpath='{.status.phase}'=Available --timeout=3m; }
+follower_receives_rows() {
+  has_a_row() { [ -n "$(query_follower 'SELECT id FROM borealis_e2e LIMIT 1')" ]; }
+  wait_until 30 "follower has a row" has_a_row || {
+    replicating
+    return 1
+  }
+}
 summarize_rows() { query_at "$1" "$2" "SELECT COUNT(*), SUM(id) FROM borealis_e2e WHERE id < $3"; } # SERVICE SECRET ID
 # has_rows SERVICE SECRET ID SUMMARY: the rows below this ID have this summary.
 has_rows() {
@@ -212,6 +219,7 @@ former_replicas() {
   expect "a source, a replica and a blue/green deployment of $former" install_former_replicas || return
   green=$(deployment_field upgrade .status.green)
   start_writes shop shop-cluster
+  expect "follower receives rows" follower_receives_rows
   expect "the operator is upgraded" upgrade_operator shop follower "$green"
   # The new release first follows the former one, and then the former release follows the new one.
   for cluster in follower shop "$green"; do expect "$cluster is upgraded while it replicates" upgrade_cluster "$cluster"; done
@@ -219,6 +227,7 @@ former_replicas() {
   expect "shop: no write is lost" lost_nothing "$work/watch"
   end=$(now_ms)
   rows=$(summarize_rows shop-cluster shop-admin "$end")
+  expect "follower still replicates" replication_becomes '^ReplicationRunning'
   expect "follower has each row once" has_rows follower-cluster follower-admin "$end" "$rows"
   k delete auroracluster follower --wait=false >/dev/null
   k delete secret source >/dev/null
