@@ -5,9 +5,7 @@
 apply_source_cluster() { # [FIELDS]
   manifest shop "{instances: 2, storage: {nodes: 3, size: 1Gi}, backtrackWindow: 1h, deleteVolumes: true,
     parameters: {binlog_format: ROW}, service: {type: NodePort}, endpoints: {reports: {onlyReaders: true}}, ${1:-}}" \
-    | k apply -f - >/dev/null && becomes_ready shop || return 1
-  # On a busy host, kube-proxy can take longer than Ready allows for.
-  wait_until 30 "the cluster endpoint responds" query_shop 'SELECT 1'
+    | k apply -f - >/dev/null && becomes_ready shop
 }
 secret_key() { k get secret "$1" -o go-template="{{base64decode (index .data \"$2\")}}"; }     # SECRET KEY
 query_at() { mysql_at "$1" "$(secret_key "$2" password)" --connect-timeout=3 -N app -e "$3"; } # SERVICE SECRET SQL

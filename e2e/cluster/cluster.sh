@@ -134,6 +134,8 @@ up() {
   else volumes "$n"; fi
   sed -e "s/10\.97\.0\.10/'$DNS'/" -e "$corefile" "$here/coredns.yaml" | kubectl apply -f - >/dev/null
   kubectl -n kube-system rollout status daemonset/coredns --timeout=180s >/dev/null
+  # Clients on the host reach no Service until its kube-proxy has stopped waiting for a node.
+  wait_for timeout 1 bash -c ": </dev/tcp/$SVC1/443"
 }
 
 proxy() { # hostname [number command...]: with a command, which it runs in, it is that of the node of that number
