@@ -18,6 +18,8 @@ impl Simulation {
         self.context.log(|| "healing all faults".to_owned());
         self.context.net.heal(self.context.now);
         self.cpu_starved.clear();
+        // Two idle transactions in a row could keep an instance's only client from writing until the timeout.
+        self.context.oracle.workload.idle_transactions = false;
         // Reconnect everything, because any connection may have lost a message.
         for link in self.links() {
             self.break_connection(link, self.context.now);
