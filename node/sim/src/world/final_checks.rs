@@ -3,7 +3,7 @@
 
 use consistency_checker::list_append;
 use node_core::acceptor::Acceptor;
-use node_core::ids::TxnOutcome;
+use node_core::ids::{TxnOutcome, VersionVector};
 use node_core::wire::RecordedTxnOutcome;
 
 use super::{HEALTHY_PHASE_MS, PROGRESS_TIMEOUT, QUIESCENCE_TIMEOUT, Simulation};
@@ -58,11 +58,15 @@ impl Simulation {
         let committed = self.context.oracle.committed_transactions();
         let has_caught_up = self.run_until(begin + PROGRESS_TIMEOUT, |simulation| {
             let mut applied = simulation.instances.iter().flatten().map(|instance| instance.engine.applied());
-            applied.all(|applied| committed.iter().all(|txn| applied.sees(*txn)))
+            let has_all = |position: &VersionVector| committed.iter().all(|txn| position.sees(*txn));
+            // A storage node that is too far behind refuses writes, and repeats a lost request only after a timeout.
+            let acceptors = simulation.members().filter_map(SimStorageNode::acceptor);
+            let current = acceptors.filter(|acceptor| has_all(acceptor.ordering().ordered())).count();
+            current >= simulation.quorum.write() && applied.all(|applied| has_all(&applied))
         });
         assert!(
             has_caught_up && self.wait_for_commits(PROGRESS_TIMEOUT / MS),
-            "an instance has not caught up"
+            "an instance or the write quorum has not caught up"
         );
         assert!(
             self.instances.iter().flatten().all(|one| !one.stepped_down),
