@@ -94,6 +94,12 @@ def write_details(part: str, report: Report) -> None:
     (KEPT / f"{part}.md").write_text("\n".join(lines) + "\n")
 
 
+def describe_checkout() -> str:
+    """The files in which checks record their results do not count as uncommitted changes."""
+    changes = run("git", "-C", ROOT, "diff", "--name-only", "HEAD", "--", ":!.ci/results.txt", ":!*-results.md")
+    return run("git", "-C", ROOT, "rev-parse", "--short=8", "HEAD").strip() + ("+" if changes.strip() else "")
+
+
 def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
     saved = KEPT / f"{part}.json"
     if part in pieces.PIECES:
@@ -101,7 +107,7 @@ def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
     elif options.again:
         report = Report.load(saved)
     else:
-        commit = run("git", "-C", ROOT, "describe", "--always", "--dirty=+", "--exclude=*").strip()
+        commit = describe_checkout()
         reference = (
             "" if part in ("drivers", "migrations", "blue-green") else f"MySQL {mysql_version(mysql_home(KEPT))}, "
         )
