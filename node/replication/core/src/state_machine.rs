@@ -71,7 +71,7 @@ pub struct StorageLimits {
     pub ahead_large_max: usize,
     /// Log records that no reply waits for are written as soon as their total size exceeds this.
     pub lazy_bytes_max: usize,
-    /// Maximum size of the records buffered while the log cannot be written.
+    /// When this many bytes of records wait for the log, only the decisions of undecided transactions are accepted.
     pub stuck_bytes_max: usize,
     pub join: readmission::ReadmissionLimits,
 }
@@ -490,7 +490,8 @@ impl StorageStateMachine {
             Request::Prepare { txn, ballot, .. } if self.is_reserved_for_writer(*txn, *ballot, node) => {
                 return;
             }
-            Request::Activated(_) => self.can_buffer_log_records(),
+            // Like a decision, an epoch closure is sent only once, so some node must keep it.
+            Request::Activated(_) => self.is_member(),
             Request::ReadIndex { .. } | Request::Generations(_) => {
                 self.is_member() && self.log.failed.is_none()
             }
@@ -567,20 +568,15 @@ impl StorageStateMachine {
         self.pending_replies.push(StorageAction::Reply(to, reply));
     }
 
-    fn can_buffer_log_records(&self) -> bool {
-        self.is_member() && self.log.bytes < self.limits.stuck_bytes_max
-    }
-
     /// Returns whether a decision is accepted now. A node that is overloaded or far behind drops the
-    /// decisions that it cannot use yet, and fetches them later, in order.
+    /// decisions that it cannot use yet, and fetches them later, in order. A node that has voted on the
+    /// transaction never drops its decision, because the others must be able to fetch it from somewhere.
     fn accepts_decision(&self, txn: TxnId) -> bool {
         let ordering = self.acceptor.ordering();
         let behind = || self.is_overloaded() || ordering.unapplied_count() >= self.limits.ahead_max;
-        let usable = || {
-            self.acceptor.has_undecided_state(txn)
-                || Some(txn.seq.0) == ordering.settled(txn.stream()).0.checked_add(1)
-        };
-        self.can_buffer_log_records() && (usable() || !behind())
+        let is_next = || Some(txn.seq.0) == ordering.settled(txn.stream()).0.checked_add(1);
+        let has_room = self.log.bytes < self.limits.stuck_bytes_max;
+        self.is_member() && (self.acceptor.has_undecided_state(txn) || has_room && (is_next() || !behind()))
     }
 
     /// Returns why a commit protocol request is refused, if it is. A full disk refuses only new proposals.

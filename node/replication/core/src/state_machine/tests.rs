@@ -49,21 +49,21 @@ pub(super) fn machine_with(
 
 pub(super) fn member_machine(mode: ClusterMode, limits: StorageLimits) -> StorageStateMachine {
     let mut member_machine = machine_with(Membership::Member(7), mode, limits);
-    // Open the writer slot's first epoch.
-    let (writer_slot, epoch, incarnation, ballot) =
-        (WriterSlot(0), Epoch(1), Incarnation(5), Ballot::default());
-    let closure = EpochClosure {
+    run_batch(&mut member_machine, 0, 0, vec![open_first_epoch(WriterSlot(0))]);
+    written(&mut member_machine, Ok(None));
+    member_machine
+}
+
+fn open_first_epoch(writer_slot: WriterSlot) -> Request {
+    Request::Activated(EpochClosure {
         writer_slot,
-        epoch,
-        incarnation,
-        ballot,
+        epoch: Epoch(1),
+        incarnation: Incarnation(5),
+        ballot: Ballot::default(),
         settled: vec![],
         listed: vec![],
         bodies: vec![],
-    };
-    run_batch(&mut member_machine, 0, 0, vec![Request::Activated(closure)]);
-    written(&mut member_machine, Ok(None));
-    member_machine
+    })
 }
 
 /// Runs one batch at time `now` with the rows durable up to `durable`, and returns the actions.
@@ -216,6 +216,20 @@ fn overloaded_node_accepts_only_usable_decisions() {
     assert!(!ordering(&machine, 9), "it is fetched later");
     run_batch(&mut machine, 2, 0, vec![commit(3), commit(9)]);
     assert!(ordering(&machine, 3) && ordering(&machine, 9), "one is decided: there is room");
+}
+
+/// One burst of proposals can fill the buffers of all nodes, and nobody sends these messages again.
+#[test]
+fn node_with_a_full_log_buffer_keeps_what_no_peer_may_have() {
+    let mut machine = member_machine(
+        ClusterMode::MultiMaster,
+        StorageLimits { stuck_bytes_max: 1, ..StorageLimits::default() },
+    );
+    run_batch(&mut machine, 0, 0, vec![propose(1), commit(1), commit(2), open_first_epoch(WriterSlot(1))]);
+    let is_decided = |seq| machine.acceptor().ordering().outcome(txn(0, seq)).is_some();
+    assert!(is_decided(1));
+    assert!(!is_decided(2), "it is fetched from a node that has voted");
+    assert_eq!(machine.acceptor().closures().count(), 2);
 }
 
 /// Otherwise an overloaded node would wait forever for decisions that it never received.
