@@ -181,16 +181,17 @@ impl StorageLinks {
     }
     /// Returns the storage node to read from after `last`. The first choice is the node that supplies the
     /// change feed, because its rows are about as current as this instance. The second is a node in the same
-    /// zone. Slow nodes are used only if there is no other.
+    /// zone. If all nodes are slow, a read starts with the one that was slow longest ago, and then tries each in turn.
     pub(crate) fn next_node_for_read(&self, last: Option<StorageId>, now: Millis) -> Option<StorageId> {
         let next = match last {
             None => self.feed.or_else(|| self.same_zone_or_any_node(self.feed_cursor)),
             Some(last) => self.live_nodes(usize::from(last.0) + 1).next(),
         }?;
-        let prompt = |node: &StorageId| {
-            self.links[usize::from(node.0)].as_ref().is_some_and(|link| link.slow_until <= now)
+        let penalty = |node: &StorageId| {
+            self.links[usize::from(node.0)].as_ref().map(|link| link.slow_until.saturating_sub(now))
         };
-        self.live_nodes(usize::from(next.0)).find(prompt).or(Some(next))
+        let best = self.live_nodes(usize::from(next.0)).min_by_key(penalty);
+        best.filter(|best| last.is_none() || penalty(best) == Some(0)).or(Some(next))
     }
     /// Makes reads avoid the node for a while.
     pub(crate) fn mark_slow(&mut self, node: StorageId, now: Millis) {
@@ -509,6 +510,20 @@ mod tests {
         assert_eq!(links.next_node_for_read(Some(StorageId(1)), SLOW_NODE_PENALTY_MS), Some(StorageId(0)));
         links.mark_slow(StorageId(0), 5);
         assert_eq!(links.next_node_for_read(None, 5), Some(StorageId(1)), "all were late");
+    }
+
+    #[test]
+    fn reads_avoid_a_node_that_still_lags_after_all_were_slow() {
+        let mut links = links();
+        links.feed = Some(StorageId(1));
+        NODES.into_iter().for_each(|node| links.mark_slow(node, 0));
+        links.mark_slow(StorageId(1), 500);
+        let mut last = None;
+        let turns = [0; 3].map(|_| {
+            last = links.next_node_for_read(last, 600);
+            last.map(|node| node.0)
+        });
+        assert_eq!(turns, [Some(2), Some(0), Some(1)]);
     }
 
     #[test]
