@@ -39,7 +39,8 @@ impl ClusterHost for SingleWriterHost {
         self.0
     }
     fn writer_health(&self, _server_id: &str, term: u64) -> InstanceHealth {
-        if term == self.0 { InstanceHealth::Alive } else { InstanceHealth::Gone }
+        // A replaced server can still write to the store, and must not clean up after its successor.
+        if term >= self.0 { InstanceHealth::Alive } else { InstanceHealth::Gone }
     }
     fn all_instances_support_format(&self, form: u8) -> SqlResult<bool> {
         Ok(form <= self.1)
