@@ -62,7 +62,7 @@ kind: ## Create a three-zone kind cluster, install the operator and apply MANIFE
 	$(if $(filter-out host container,$(BUILDER)),$(error BUILDER is "$(BUILDER)"; use host or container))
 	$(if $(IMAGE),,$(call prebuilt,debug,borealis))
 	@BINARY=$(kind_binary) examples/kind/kind.sh check
-	@$(if $(IMAGE)$(PREBUILT)$(filter release,$(PROFILE)),,echo "The first build takes about 12 minutes on two cores, and needs 4 GB of memory.")
+	@$(if $(IMAGE)$(PREBUILT)$(filter release,$(PROFILE)),,echo "The first build takes several minutes on two cores, and needs 4 GB of memory.")
 	@$(if $(kind_binary),.ci/setup $(if $(PREBUILT),,build) image)
 	@$(if $(kind_binary),$(if $(PREBUILT),,$(call build,debug) -p packages --bins))
 	@BINARY=$(kind_binary) examples/kind/kind.sh up $(MANIFEST)
