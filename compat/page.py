@@ -15,8 +15,7 @@ feature works, see [MySQL compatibility](../reference/mysql-compatibility.md). P
 Exact types must be equal digit for digit, and errors must have the same code. In random statements, `FLOAT` and `DOUBLE`
 values may differ after the twelfth digit. Every difference counts, even if
 [`compat/differences.toml`](../../compat/differences.toml) explains it or an earlier difference causes it. MariaDB's suite
-leaves out statements that neither server knows, and storage details such as a table's size. If its row names only some of
-the scripts, they are the sample that CI runs: functions, subqueries, unions, views and triggers.
+leaves out statements that neither server knows, and storage details such as a table's size.
 
 A run also writes `target/compat/PART.md`, which counts the differences by cause. [`compat/known`](../../compat/known) lists
 the differences in the samples that CI runs.
@@ -24,7 +23,7 @@ the differences in the samples that CI runs.
 If a result with bound parameters differs, the run checks whether MySQL gives Borealis's result with another plan or with
 literals, and whether Borealis still warns once the statement has been shrunk. Every such result still counts as a difference.
 
-The rows with seed 1 are the samples that CI runs. Their differences were fixed first, so other seeds may give lower shares.
+CI runs small samples with seed 1. Their differences were fixed first, so publish a run with another seed.
 The suites run separately, so each row names its own commit of Borealis. A `+` marks uncommitted changes.
 
 | Test suite | Same result as MySQL | Share | Reference server and date | Commit |
