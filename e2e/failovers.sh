@@ -39,6 +39,14 @@ whole_after() {
   read -r epoch _ ready < <(shop_is)
   [ "${epoch:-0}" -gt "$1" ] && [ "$ready" = True ] && [ -z "$(find "$work/shop" -newermt "-1 second")" ]
 }
+# Kubernetes and the operator report a lost node's pods as ready for some seconds, so this asks each pod itself.
+pods_respond() {
+  local urls='jsonpath={range .items[*]}http://{.status.podIP}:8080/readyz{"\n"}{end}'
+  {
+    k get pods -l app.kubernetes.io/instance=shop -o "$urls"
+    kubectl -n "$system" get pods -l app.kubernetes.io/name=borealis-operator -o "$urls"
+  } | xargs curl --fail --fail-early --silent --max-time 1
+}
 
 # writer_beside_leader yes|no: has the writer hand over, where it must, so that the operator's leader is on its machine
 # or is not.
@@ -116,7 +124,8 @@ one_failover() {
   }
   mend_writer "$1" "$old"
   # Not another name: whoever comes back soon may be elected again.
-  wait_until 120 "shop is whole after $1 of $old" whole_after "$epoch" || return 1
+  has_recovered() { whole_after "$epoch" && pods_respond; }
+  wait_until 120 "shop is whole after $1 of $old" has_recovered || return 1
   milliseconds=$(after "$began")
   echo "$1 $milliseconds $2" | tee -a "$work/failovers"
 }
