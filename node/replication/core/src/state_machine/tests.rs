@@ -218,7 +218,7 @@ fn overloaded_node_accepts_only_usable_decisions() {
     assert!(ordering(&machine, 3) && ordering(&machine, 9), "one is decided: there is room");
 }
 
-/// One burst of proposals can fill the buffers of all nodes, and nobody sends these messages again.
+/// One burst of proposals can fill the buffers of all nodes, and no instance sends these messages again.
 #[test]
 fn node_with_a_full_log_buffer_keeps_what_no_peer_may_have() {
     let mut machine = member_machine(
