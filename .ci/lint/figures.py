@@ -44,7 +44,7 @@ def backed_figures() -> dict[str, list[str]]:
         "The *playground*": cell(BUILD_TIMES, "`make playground`", "Elapsed time"),
         "| Median write downtime": cell(KUBERNETES, "kill", "Median"),
         "| Median pause": cell(PLAYGROUND, "multi-master", "p50") + cell(PLAYGROUND, "galera", "p50"),
-        "| Multi-master write throughput": cell(THROUGHPUT, "geometric mean", "multi-master / galera-sync"),
+        "| Multi-master write throughput": cell(THROUGHPUT, "geometric mean", "multi-master / galera-sync", count=3),
         "| The same, relative": cell(THROUGHPUT, "geometric mean", "multi-master / mariadb"),
         "| Django's tests": cell(COMPATIBILITY, "Django", "Same result as MySQL", count=2),
         "| Statements of MariaDB's": cell(COMPATIBILITY, "MariaDB's own test suite", "Share"),
