@@ -2,8 +2,8 @@ apiVersion: v2
 name: aurora-cluster
 description: A MySQL-compatible cluster that behaves like Amazon Aurora. Requires the borealis-operator chart.
 type: application
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 kubeVersion: ">=1.29.0-0"
 keywords: [mysql, aurora, database]
 annotations:

@@ -2,8 +2,8 @@ apiVersion: v2
 name: borealis-operator
 description: Kubernetes operator for MySQL-compatible clusters that behave like Amazon Aurora.
 type: application
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 kubeVersion: ">=1.29.0-0"
 keywords: [mysql, aurora, database, operator]
 annotations:
