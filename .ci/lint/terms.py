@@ -39,10 +39,8 @@ VAGUE_TYPES = (
     "Said Seen Shown Standing Taken Takes Then Told Wanted Way What Who Why"
 ).split()
 VAGUE_TYPE = re.compile(rf"\b(?:struct|enum|trait|type) ({'|'.join(VAGUE_TYPES)})\b")
-# Public fields of `crds` cannot have aliases, so they keep their released names wherever they are used.
+# These fields are named after their JSON keys, which are stored or which the last release reads.
 RELEASED_FIELDS = {"moment", "seat", "seats"}
-# These files exist to keep the released names of `crds` working.
-COMPATIBILITY_FILES = "crds/tests/released_api/"
 EXEMPT = re.compile(r"""`[^`\n]*`|"[^"\s]*"|'[^'\s]*'|\{\w+(:[^}]*)?\}|--[\w-]+|[?&]\w+=|\]\([^)\s]*\)""")
 COMMENT_OR_STRING = re.compile(r"""//.*|'(?:[^'\\]|\\.)'|r(#+)"(?s:.*?)"\1|"(?:[^"\\]|\\(?s:.))*\"""")
 
@@ -54,7 +52,7 @@ def blank(match: re.Match[str]) -> str:
 
 def rust_words(source: str) -> str:
     """Returns the source with each identifier split into words."""
-    source = re.sub(r"#\[doc\(hidden\)\]\s*pub use [^;]*;|(?m:^.*// released spelling$)", blank, source)
+    source = re.sub(r"(?m)^.*// released spelling$", blank, source)
 
     def split(code: str) -> str:
         code = re.sub(rf"\b({'|'.join(RELEASED_FIELDS)})\b(?!\(| = )", " ", code)
@@ -86,7 +84,7 @@ def problems(path: str) -> Iterator[str]:
 def main() -> None:
     if len(sys.argv) < 2:
         sys.exit("usage: terms.py FILE...")
-    found = [problem for path in sys.argv[1:] if not path.startswith(COMPATIBILITY_FILES) for problem in problems(path)]
+    found = [problem for path in sys.argv[1:] for problem in problems(path)]
     if found:
         sys.exit("\n".join(found))
 

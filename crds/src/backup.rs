@@ -222,10 +222,6 @@ fn parse_retention_days(text: &str) -> Option<u64> {
         .filter(|parse_retention_days| (1..=365).contains(parse_retention_days) && !digits.starts_with('0'))
 }
 
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{BackupLocation as BackupPart, ObjectStoreBackup as Backup, ObjectStoreSpec as StoreSpec};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -286,13 +286,6 @@ fn is_utc_timestamp(text: &str) -> bool {
     fraction.is_some_and(|rest| rest.is_empty() || is_fraction(rest))
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::{
-    ObjectStoreRestore as Recovery, ObjectStoreSource as FromStore, RecoverySource as Source,
-    SnapshotSource as FromSnapshot, SourceCluster as Origin,
-};
-
 #[cfg(test)]
 mod tests {
     use super::*;

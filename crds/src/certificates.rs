@@ -42,7 +42,3 @@ pub fn issue(cluster: &str, names: Vec<String>) -> Result<ServerCertificates, Ce
     let certificate = server.signed_by(&key, &issuer)?.pem();
     Ok(ServerCertificates { authority: ca_pem, certificate, key: key.serialize_pem() })
 }
-
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::ServerCertificates as Certificates;

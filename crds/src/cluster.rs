@@ -474,7 +474,3 @@ impl JsonSchema for IntOrString {
         schemars::json_schema!({ "x-kubernetes-int-or-string": true })
     }
 }
-
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::{ClusterMode as Mode, IntOrString as IntOrText};

@@ -296,7 +296,3 @@ macro_rules! display_as_variant {
     )*};
 }
 display_as_variant!(ConditionType, ConditionReason, Phase, EventReason);
-
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::ConditionReason as Reason;

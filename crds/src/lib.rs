@@ -1,9 +1,9 @@
 //! Types, validation and object names shared by the operator, the playground and the nodes. This crate does
 //! no network I/O.
 //!
-//! It always provides the manifest ([`cluster`], [`manifest`]) and the types of a node's HTTP API
-//! ([`node_api`]). The `k8s` feature adds the CRDs ([`resource`]), the cluster's status ([`status`]), and the
-//! resources for snapshots and backtracks ([`operations`]) and for deployments ([`blue_green`]).
+//! It always provides the manifest ([`cluster`], [`manifest`]). The `k8s` feature adds the CRDs ([`resource`]), the
+//! cluster's status ([`status`]), and the resources for snapshots and backtracks ([`operations`]) and for deployments
+//! ([`blue_green`]).
 
 pub mod auto_pause;
 pub mod backup;
@@ -17,7 +17,6 @@ pub mod endpoints;
 pub mod maintenance;
 pub mod manifest;
 pub mod names;
-pub mod node_api;
 mod node_ports;
 pub mod node_tls;
 #[cfg(feature = "k8s")]
@@ -25,7 +24,6 @@ pub mod operations;
 pub mod pod_settings;
 pub mod quantity;
 pub mod realism;
-mod released_names;
 pub mod replication;
 #[cfg(feature = "k8s")]
 pub mod resource;
@@ -40,7 +38,3 @@ pub mod tls;
 pub mod validate;
 
 pub use auto_pause::AutoPause;
-
-// The names under which earlier releases exported these modules.
-#[doc(hidden)]
-pub use self::{node_tls as peers, target_time as moments};

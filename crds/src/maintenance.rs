@@ -43,10 +43,6 @@ fn parse_minute_of_week(text: &str) -> Option<u16> {
     parts.next().is_none().then_some((day * 24 + hour) * 60 + minute)
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::MaintenanceWindow as Window;
-
 #[cfg(test)]
 mod tests {
     use super::*;

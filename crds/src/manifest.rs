@@ -273,10 +273,6 @@ fn edit_distance(left: &str, right: &str) -> usize {
     row[right.len()]
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::FieldShape as Shape;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -188,13 +188,6 @@ fn unix_seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::{
-    CERTIFICATE_VALIDITY_SECONDS as CERTIFICATE_SECONDS, CertificateAuthorities as Authorities,
-    IssuedCertificate as Issued,
-};
-
 #[cfg(test)]
 mod tests {
     use super::*;

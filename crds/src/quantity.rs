@@ -25,10 +25,6 @@ pub fn parse_quantity(quantity: &str) -> Option<u128> {
     Some(number.checked_mul(unit)?.div_ceil(scale))
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::parse_quantity as units;
-
 #[cfg(test)]
 mod tests {
     use super::parse_quantity;

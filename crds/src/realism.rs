@@ -356,10 +356,6 @@ pub fn max_connections(class: &str) -> Option<i32> {
     }
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::max_failover_delay as slowest_failover;
-
 #[cfg(test)]
 mod tests {
     use super::*;

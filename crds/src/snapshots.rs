@@ -127,10 +127,6 @@ impl Schedule {
     }
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::{DueSnapshots as Due, is_valid_name as is_name};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -49,10 +49,6 @@ pub fn format_unix_ms(milliseconds: u64) -> String {
     time.unwrap_or_default().strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
 }
 
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::{TargetTime as When, format_unix_ms as shown};
-
 #[cfg(test)]
 mod tests {
     use super::*;

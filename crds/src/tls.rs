@@ -28,7 +28,3 @@ pub enum TlsMode {
     #[default]
     Disabled,
 }
-
-// The names under which earlier releases exported these items.
-#[doc(hidden)]
-pub use self::NodeTlsMode as BetweenNodes;

@@ -3,7 +3,7 @@ use std::net::TcpStream;
 
 use crds::names::Component;
 use crds::node_tls::{CertificateAuthorities, peer_name};
-use node_api::{InstanceSettings, Role, SettingsStatus, SettingsUpdate, basic_authorization};
+use node_api::{Role, SettingsStatus, SettingsUpdate, basic_authorization};
 use node_instance::settings::OutdatedSettingsError;
 use node_storage::certificates::CertificateNames;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -264,14 +264,16 @@ fn conflicts_require_the_administrator_password() {
 fn settings_need_the_password_and_a_current_generation() {
     let server = serve(instance(true, 1));
     let login = basic_authorization(b"admin", b"secret");
-    let settings = InstanceSettings { parameters: [("a".into(), "b".into())].into(), tier: 3 };
-    let told = r#""told":{"parameters":{"a":"b"},"tier":3}"#;
-    assert!(http_request(&server, &settings.http("shop-0", "")).contains(" 401 "));
-    assert!(http_request(&server, &settings.http("shop-0", &login)).contains(told));
-    assert!(http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n").contains(told));
-    let body = r#"{"generation":{"source":"a","number":8}}"#;
-    let headers = format!("Authorization: {login}\r\nContent-Length: {}", body.len());
-    let response = http_request(&server, &format!("POST /v1/settings HTTP/1.0\r\n{headers}\r\n\r\n{body}"));
+    let post = |login: &str, body: &str| {
+        let headers = format!("Authorization: {login}\r\nContent-Length: {}", body.len());
+        http_request(&server, &format!("POST /v1/settings HTTP/1.0\r\n{headers}\r\n\r\n{body}"))
+    };
+    let settings = r#"{"parameters":{"a":"b"},"tier":3}"#;
+    let told = format!(r#""told":{settings}"#);
+    assert!(post("", settings).contains(" 401 "));
+    assert!(post(&login, settings).contains(&told));
+    assert!(http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n").contains(&told));
+    let response = post(&login, r#"{"generation":{"source":"a","number":8}}"#);
     assert!(
         response.contains(" 409 ") && response.ends_with("the cluster has generation a:9\n"),
         "{response}"

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crds::node_api::basic_authorization;
+use node_api::basic_authorization;
 
 use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, instance, members,

@@ -55,7 +55,6 @@ mod duration;
 mod fault;
 #[cfg(feature = "cli")]
 pub mod fault_command;
-mod raw_request;
 pub mod replication;
 mod requests;
 mod settings;
