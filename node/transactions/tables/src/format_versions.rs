@@ -9,6 +9,7 @@
 //! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], [`DEAD_RANGES`] and the [`BINARY_LOG`] |
 //! | 6 | inbound [`REPLICATION`] and blue/green deployments |
 //! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log, [`TEMPLATES`] and [`DATABASE_FAULT_RULES`] |
+//! | 8 | indexes with [`CHARSET_WEIGHTS`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -59,8 +60,10 @@ pub const SOURCE_IDENTITY: u8 = 7;
 pub const TEMPLATES: u8 = 7;
 /// The format version whose instances limit a fault rule to its database.
 pub const DATABASE_FAULT_RULES: u8 = 7;
+/// The format version that adds indexes with MySQL's weights for the other character sets ([`crate::sort_order`]).
+pub const CHARSET_WEIGHTS: u8 = 8;
 /// The highest format version that this build can read.
-pub const MAX_SUPPORTED: u8 = SOURCE_IDENTITY;
+pub const MAX_SUPPORTED: u8 = CHARSET_WEIGHTS;
 
 /// Fails if this build cannot read the format version.
 pub fn check_supported(version: u8) -> SqlResult<()> {
