@@ -5,7 +5,7 @@
 # a source, its replica and the green of a blue/green deployment. FORMER_PROGRAMS names a directory
 # with the release's borealis-node and borealis-operator, which are otherwise built.
 
-former=${FORMER:-953ef068}
+former=${FORMER:-2c793b6c}
 UPGRADE_BREAK_MS=1000 # The longest time without a write.
 
 former_image=${image%:*}:$former

@@ -2,7 +2,7 @@
 # What each release has stored, opened by today's on Kubernetes, sourced by run.sh. The volumes, questions and answers are those
 # of node/tests/released; they are put where the storage nodes' claims lead.
 
-releases=(f42e9e9 07946d1 4134f1c b1a5f53 352d208 953ef06)
+releases=(f42e9e9 07946d1 4134f1c b1a5f53 352d208 953ef06 2c793b6)
 released=$root/node/tests/released
 
 # put_volumes RELEASE: a volume of each machine gets a storage node's folder, and the claim that this node will have.

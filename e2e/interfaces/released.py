@@ -1,9 +1,7 @@
-"""Checks that the binaries still offer every interface that is listed in released.txt.
+"""Checks that the binaries still offer the names that the last release's manual and help show.
 
-usage: released.py            check the debug build
-       released.py --record   add the interfaces of the debug build to released.txt; do this for each release
-
-Hidden commands and flags are not recorded automatically. Add them to released.txt by hand.
+usage: released.py            check the debug build against released.txt
+       released.py --record   replace released.txt with the names of the debug build and the manual, for a release
 """
 
 import json
@@ -18,7 +16,6 @@ from urllib.parse import urlsplit
 import binaries
 
 RELEASED = Path(__file__).with_name("released.txt")
-UNKNOWN_FLAG = "--no-such-flag"
 
 
 def command_lines(directory: Path) -> Iterator[str]:
@@ -83,23 +80,21 @@ def running_cluster(directory: Path, released: set[str]) -> set[str]:
             time.sleep(0.2)
 
 
-def is_hidden_command_line(line: str, directory: Path) -> bool:
-    """Returns whether a command or flag that the help does not show is accepted. The command is never executed."""
-    kind, *command = line.split()
-    # `container` passes unknown flags on, so it would start a cluster.
-    if kind != "cli" or "container" in command:
-        return False
-    error = binaries.run([*command, UNKNOWN_FLAG], directory).stderr.partition("\n")[0]
-    return f"'{UNKNOWN_FLAG}'" in error or "a value is required" in error
+def without_undocumented_keys(lines: set[str]) -> set[str]:
+    """Removes the JSON keys whose names appear in no code span and no code block of the manual."""
+    pages = (page for page in (binaries.ROOT / "docs").rglob("*.md") if page.parent.name not in ("rfcs", "internals"))
+    code = re.findall(r"```.*?```|`[^`]*`", "\n".join(page.read_text() for page in pages), re.DOTALL)
+    words = set(re.findall(r"\w+", " ".join(code)))
+    return {line for line in lines if not line.startswith("json ") or set(re.findall(r"\.(\w+)", line)) <= words}
 
 
 def main(directory: Path) -> None:
     released = set(RELEASED.read_text().splitlines())
     offered = {*command_lines(directory), *crd(directory), *running_cluster(directory, released)}
     if sys.argv[1:] == ["--record"]:
-        RELEASED.write_text("".join(f"{line}\n" for line in sorted(released | offered)))
+        RELEASED.write_text("".join(f"{line}\n" for line in sorted(without_undocumented_keys(offered))))
         return
-    missing = [line for line in sorted(released - offered) if not is_hidden_command_line(line, directory)]
+    missing = sorted(released - offered)
     if missing:
         sys.exit("These released interfaces are gone:\n" + "\n".join(missing))
     print(f"all {len(released)} released interfaces are present")

@@ -14,11 +14,11 @@ use crate::harness::{
 };
 use crate::prerequisites::are_installed;
 
-const RELEASES: [&str; 6] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53", "352d208", "953ef06"];
+const RELEASES: [&str; 7] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53", "352d208", "953ef06", "2c793b6"];
 /// Builds for which a snapshot file exists.
-const SNAPSHOTS: [&str; 5] = ["70af592", "4134f1c", "b1a5f53", "352d208", "953ef06"];
+const SNAPSHOTS: [&str; 6] = ["70af592", "4134f1c", "b1a5f53", "352d208", "953ef06", "2c793b6"];
 /// Releases whose volume comes with an archive and with a snapshot named `loaded`.
-const WITH_HISTORY: [&str; 4] = ["4134f1c", "b1a5f53", "352d208", "953ef06"];
+const WITH_HISTORY: [&str; 5] = ["4134f1c", "b1a5f53", "352d208", "953ef06", "2c793b6"];
 
 fn file(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
@@ -145,6 +145,34 @@ fn released_replication_source_and_dual_password_are_kept() {
 }
 
 #[test]
+fn released_copy_equals_its_template_after_a_reset() {
+    if !are_installed(&["xz"]) {
+        return;
+    }
+    let from_snapshot =
+        || PlaygroundFixture::from_snapshot(&text_of("stored.yaml"), &file("2c793b6.snapshot.xz"));
+    for cluster in [start_from_release("2c793b6"), from_snapshot()] {
+        let mut client = cluster.connect("cluster");
+        let contents = |client: &mut Conn, database: &str| {
+            ["customers", "orders", "untouched", "buyers"].map(|table| {
+                let rows: Vec<Row> =
+                    client.query(format!("SELECT * FROM {database}.{table} ORDER BY 1")).expect("it exists");
+                rows.into_iter().map(Row::unwrap).collect::<Vec<_>>()
+            })
+        };
+        let template = contents(&mut client, "origin");
+        assert_ne!(contents(&mut client, "changed_copy"), template);
+        for copy in ["changed_copy", "reset_copy"] {
+            run(&mut client, &format!("RESET DATABASE {copy}"));
+            assert_eq!(contents(&mut client, copy), template, "{copy}");
+        }
+        run(&mut client, "INSERT INTO changed_copy.customers (name) VALUES ('third')");
+        assert_eq!(query_value(&mut client, "SELECT MAX(id) FROM changed_copy.customers"), 3);
+        assert_eq!(contents(&mut client, "origin"), template);
+    }
+}
+
+#[test]
 fn snapshot_of_earlier_build_gives_the_same_results() {
     if !are_installed(&["mysql", "xz"]) {
         return;
@@ -216,8 +244,8 @@ fn export_of_released_volume_gives_the_same_results() {
         let cluster = start_from_release(release);
         let exported = cluster.data().with_file_name("exported");
         let exported = exported.to_str().expect("temporary paths are text");
-        cluster.playground(&["snapshot", "--output", exported]);
-        let begun = cluster.start_sibling(&text_of("stored.yaml"), &["--seed", exported]);
+        cluster.playground(&["snapshot", "--export", exported]);
+        let begun = cluster.start_sibling(&text_of("stored.yaml"), &["--from-snapshot", exported]);
         assert_expected_results(&begun, release, &begun.writer());
     }
 }

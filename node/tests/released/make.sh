@@ -18,7 +18,7 @@ MYSQL_PWD=$(cat "$dir/password")
 export MYSQL_PWD
 "${client[@]}" <"$commit.sql"
 "${client[@]}" --force <"$commit.ask.sql" >"$commit.answers"
-"$program" playground snapshot --output "$dir/snapshot" --data-dir "$dir" >/dev/null
+"$program" playground snapshot --export "$dir/snapshot" --data-dir "$dir" >/dev/null
 xz -9 --stdout "$dir/snapshot" >"$commit.snapshot.xz"
 "$program" playground down --keep-data --data-dir "$dir" >/dev/null
 tar -C "$dir" -cJf "$commit.tar.xz" storage playground.json

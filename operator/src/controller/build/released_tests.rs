@@ -18,9 +18,10 @@ fn pod_templates_and_revisions_of_released_manifests_are_unchanged() {
         include_str!("released/b1a5f537.jsonl"),
         include_str!("released/352d208f.jsonl"),
         include_str!("released/953ef068.jsonl"),
+        include_str!("released/2c793b6c.jsonl"),
     ];
     let cases: Vec<&str> = files.into_iter().flat_map(str::lines).collect();
-    assert_eq!(cases.len(), 18);
+    assert_eq!(cases.len(), 20);
     for case in cases {
         let case: Value = serde_json::from_str(case).expect("each line is JSON");
         let spec = serde_json::from_value(case["spec"].clone()).expect("the spec still parses");
