@@ -167,7 +167,7 @@ check-gen: workspace ## Fail if a generated file is out of date
 	  || { echo "$$file is out of date: run make gen" >&2; exit 1; }; done
 	@python3 e2e/interfaces/reference.py --check
 
-check-interfaces: workspace ## Fail if a released flag, CRD field, metric or JSON key is gone
+check-interfaces: workspace ## Fail if a flag, CRD field, metric or JSON key of the last release's manual is gone
 	@python3 e2e/interfaces/released.py
 
 parts: ## Print each long check's last result, its age and duration, and whether it is due; SINCE as for release-check
@@ -318,8 +318,6 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 	@if [ "$(MODE)" = kubernetes ]; then MOMENTS=$(N) MOMENT_SEED=$(SEED) e2e/run.sh moments; else \
 	  $(TARGET)/debug/e2e-check restore --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
 
-# The released name of restore-test.
-moments: restore-test
 
 compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,migration-histories,replicated-migrations,replication,blue-green
 	@python3 compat $(if $(PARTS),--parts $(PARTS))

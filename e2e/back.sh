@@ -107,7 +107,7 @@ back_without_a_storage_node() {
 }
 
 random_moments() {
-  "$target/e2e-check" moments --namespace "$namespace" --cluster shop --through "$outside" --count "${MOMENTS:-10}" \
+  "$target/e2e-check" restore --namespace "$namespace" --cluster shop --through "$outside" --count "${MOMENTS:-10}" \
     ${MOMENT_SEED:+--seed "$MOMENT_SEED"} | tee >(cat >&3)
 }
 moments() { # a cluster that is used and broken is cloned at MOMENTS random ones and goes back to them, from MOMENT_SEED

@@ -3,7 +3,7 @@
 usage: terms.py FILE...
 
 docs/reference/glossary.md has the terms to use. A released spelling, such as a JSON key, may appear in backticks or as a
-string literal without spaces, and on a line of Rust that ends with the comment `// released spelling`.
+string literal without spaces.
 """
 
 import re
@@ -52,7 +52,6 @@ def blank(match: re.Match[str]) -> str:
 
 def rust_words(source: str) -> str:
     """Returns the source with each identifier split into words."""
-    source = re.sub(r"(?m)^.*// released spelling$", blank, source)
 
     def split(code: str) -> str:
         code = re.sub(rf"\b({'|'.join(RELEASED_FIELDS)})\b(?!\(| = )", " ", code)

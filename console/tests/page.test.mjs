@@ -167,7 +167,7 @@ class Cluster {
 
 describe("single-master", () => {
   const cluster = new Cluster();
-  before(() => cluster.up("single-master.yaml", "--cuttable"));
+  before(() => cluster.up("single-master.yaml", "--partitionable"));
   after(() => cluster.down());
 
   test("the page says what the cluster says", async () => {

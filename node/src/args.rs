@@ -197,8 +197,7 @@ pub(crate) struct ArchiveArgs {
     #[arg(long, value_name = "ADDR")]
     pub(crate) listen: Option<SocketAddr>,
     /// Directory with the administrator's credentials, in the files username and password. Requests to create
-    /// or delete snapshots require these credentials. Prefer the environment variable, which earlier releases
-    /// ignore.
+    /// or delete snapshots require these credentials.
     #[arg(long, value_name = "DIR", env = "BOREALIS_ADMINISTRATOR")]
     pub(crate) administrator: Option<PathBuf>,
     /// Directory of the cluster's snapshots, which are also uploaded to the object store. Default: the
@@ -231,7 +230,7 @@ pub(crate) struct BootstrapArgs {
     pub(crate) replace: bool,
     /// The other disks have already formed the volume. With --replace, an old disk is only erased and then
     /// copies the data from them.
-    #[arg(long, alias = "formed", env = "BOREALIS_VOLUME_FORMED")]
+    #[arg(long, env = "BOREALIS_VOLUME_FORMED")]
     pub(crate) volume_formed: bool,
     #[command(flatten)]
     pub(crate) peers: PeerArgs,
@@ -275,7 +274,7 @@ pub(crate) struct InstanceArgs {
     pub(crate) advertised_port: Option<u16>,
     /// Also serve connections that the parent process accepts and hands over through a Unix socket on
     /// standard input. Used by the playground's endpoints.
-    #[arg(long, alias = "side-door", hide = true)]
+    #[arg(long, hide = true)]
     pub(crate) socket_handoff: bool,
     /// Promotion tier in single-master mode: 0 is promoted first, 15 last.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=15))]
@@ -402,22 +401,15 @@ mod tests {
         parse(["borealis-node"].into_iter().chain(line.split(' ')))
     }
 
+    /// The manual of release 0.4.0 shows these spellings, or its pod templates contain them.
     #[test]
     fn released_spellings_mean_the_same_as_the_standard_names() {
-        let instance = "instance --cluster a --mode multi-master --name a-0 --storage b --password c";
         let bootstrap = "--cluster a --archive b --data-dir c --name d";
         let recover = "recover --cluster a --into b";
         for (released, standard) in [
             ("playground cut a b".to_owned(), "playground partition a b".to_owned()),
-            (
-                "playground up --cuttable --seed a --trusted".to_owned(),
-                "playground up --partitionable --from-snapshot a --skip-verification".to_owned(),
-            ),
-            (format!("{instance} --side-door"), format!("{instance} --socket-handoff")),
-            (
-                format!("begin {bootstrap} --moment 1 --formed"),
-                format!("bootstrap {bootstrap} --target-time 1 --volume-formed"),
-            ),
+            ("playground up --seed a".to_owned(), "playground up --from-snapshot a".to_owned()),
+            (format!("begin {bootstrap} --moment 1"), format!("bootstrap {bootstrap} --target-time 1")),
             (
                 "rebuild --archive a --into b --moment 1".to_owned(),
                 "rebuild --archive a --into b --target-time 1".to_owned(),

@@ -29,7 +29,6 @@ pub(crate) enum CheckTarget {
     Kubernetes(KubernetesArgs),
     /// Check point-in-time recovery: restore and backtrack a busy cluster to random times, and verify the
     /// data.
-    #[command(alias = "moments")]
     Restore(PointInTimeRecoveryArgs),
     /// Check a list-append history that an earlier run has saved.
     History {
@@ -61,7 +60,7 @@ pub(crate) struct RunArgs {
     #[arg(long, default_value_t = 4)]
     pub(crate) pace_ms: u64,
     /// How long to wait for the cluster to recover after the last fault, in seconds.
-    #[arg(long, alias = "patience", default_value_t = 90)]
+    #[arg(long, default_value_t = 90)]
     pub(crate) recovery_timeout: u64,
     /// File to save the list-append history to. By default, it is saved to a temporary file only if there is
     /// an anomaly.

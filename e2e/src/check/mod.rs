@@ -143,7 +143,7 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
     };
     let playground = playground.map_err(CheckError::Cluster)?;
     if faults::needs_partitions(&kinds) && !playground.supports_partitions() {
-        let reason = "the playground was started without --cuttable; select other faults with --faults";
+        let reason = "the playground was started without --partitionable; select other faults with --faults";
         return Err(CheckError::UnsupportedFault { fault: "a network partition", reason });
     }
     let mut clean = Ok(true);

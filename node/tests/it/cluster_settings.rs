@@ -37,7 +37,7 @@ impl Container {
             let found = instance(&status, &name);
             let command =
                 std::fs::read_to_string(format!("/proc/{}/cmdline", found["pid"])).expect("it runs");
-            let words = command.split_terminator('\0').filter(|word| *word != "--side-door");
+            let words = command.split_terminator('\0').filter(|word| *word != "--socket-handoff");
             cluster.playground(&["kill", &name]);
             Container {
                 name,

@@ -161,7 +161,7 @@ impl PlaygroundFixture {
         let unpacked =
             Command::new("xz").arg("--decompress").arg("--stdout").arg(packed).stdout(file).status();
         assert!(unpacked.expect("xz starts").success(), "{packed:?} can be unpacked");
-        cluster.start(&["--seed", snapshot.to_str().expect("temporary paths are text")]);
+        cluster.start(&["--from-snapshot", snapshot.to_str().expect("temporary paths are text")]);
         cluster
     }
 

@@ -114,12 +114,12 @@ fn restore_to_snapshot_is_reversible() {
 #[test]
 fn restore_repairs_a_broken_cluster() {
     let cluster =
-        PlaygroundFixture::up(&TestManifest { storage: 3, ..TestManifest::small() }, &["--cuttable"]);
+        PlaygroundFixture::up(&TestManifest { storage: 3, ..TestManifest::small() }, &["--partitionable"]);
     create_table(&mut cluster.connect("cluster"));
     run(&mut cluster.connect("cluster"), "INSERT INTO journal VALUES (1, 'kept')");
     cluster.playground(&["snapshot", "monday"]);
     let breaks: [(&[[&str; 2]], bool); 4] = [
-        (&[["cut", "it-storage-0"], ["cut", "it-0"]], true),
+        (&[["partition", "it-storage-0"], ["partition", "it-0"]], true),
         (&[["pause", "it-storage-1"], ["kill", "it-0"]], true),
         (&[["kill", "it-storage-0"], ["kill", "it-storage-2"]], false),
         (&[["kill", "it-storage-0"], ["lose-disk", "it-storage-1"], ["lose-disk", "it-storage-0"]], false),
@@ -149,12 +149,12 @@ fn snapshot_file_bootstraps_other_topology_unless_damaged() {
     run(&mut client, "INSERT INTO journal VALUES (1, 'shared')");
     let file = cluster.data().with_file_name("it.snapshot");
     let file = file.to_str().expect("temporary paths are text");
-    cluster.playground(&["snapshot", "--output", file]);
-    let twice = cluster.try_playground(&["snapshot", "--output", file]);
+    cluster.playground(&["snapshot", "--export", file]);
+    let twice = cluster.try_playground(&["snapshot", "--export", file]);
     assert!(String::from_utf8_lossy(&twice.stderr).contains("already exists"));
 
     let other = TestManifest { mode: "MultiMaster", instances: 2, ..TestManifest::small() };
-    let begun = cluster.start_sibling(&other.yaml(), &["--seed", file]);
+    let begun = cluster.start_sibling(&other.yaml(), &["--from-snapshot", file]);
     assert_eq!(query_value(&mut begun.connect("it-1"), ROWS), 1);
     run(&mut begun.connect("it-0"), "INSERT INTO journal VALUES (2, 'there')");
     assert_eq!(query_value(&mut begun.connect("it-1"), ROWS), 2);
@@ -165,7 +165,8 @@ fn snapshot_file_bootstraps_other_topology_unless_damaged() {
     bytes[middle] ^= 1;
     std::fs::write(file, bytes).expect("written");
     let none = begun.data().with_file_name("none");
-    let output = crate::harness::playground(&none, &["up", "--seed", file, "--port", "0", "--detach"]);
+    let output =
+        crate::harness::playground(&none, &["up", "--from-snapshot", file, "--port", "0", "--detach"]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains("damaged"), "{said}");
     assert!(!none.join("storage/it-storage-0").exists());
@@ -285,11 +286,11 @@ fn an_exported_file_has_live_rows_only() {
     }
     let file = cluster.data().with_file_name("shared.snapshot");
     let file = file.to_str().expect("temporary paths are text");
-    cluster.playground(&["snapshot", "--output", file]);
+    cluster.playground(&["snapshot", "--export", file]);
     let content = String::from_utf8_lossy(&std::fs::read(file).expect("it is there")).into_owned();
     assert!(content.contains("kept@here") && !content.contains("@secret"));
 
-    let begun = cluster.start_sibling(&TestManifest::small().yaml(), &["--seed", file]);
+    let begun = cluster.start_sibling(&TestManifest::small().yaml(), &["--from-snapshot", file]);
     let mut there = begun.connect("cluster");
     run(&mut there, "INSERT INTO people (mail) VALUES ('deleted@secret'), ('masked@secret')");
     assert_eq!(query_value(&mut there, "SELECT COUNT(*) FROM people WHERE id > 3"), 2, "no id is reused");

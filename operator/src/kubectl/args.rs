@@ -240,12 +240,7 @@ pub(super) enum PluginCommand {
         #[arg(long, default_value_t = 0)]
         port: u16,
         /// Namespace in which the operator is installed.
-        #[arg(
-            long = "operator-namespace",
-            alias = "operator",
-            value_name = "NAMESPACE",
-            default_value = "borealis-system"
-        )]
+        #[arg(long = "operator-namespace", value_name = "NAMESPACE", default_value = "borealis-system")]
         operator: String,
     },
     /// Collect objects, events, logs, node status and metrics for a bug report. Secrets are not read.
@@ -258,12 +253,7 @@ pub(super) enum PluginCommand {
         #[arg(short, long)]
         output: Option<String>,
         /// Namespace in which the operator is installed.
-        #[arg(
-            long = "operator-namespace",
-            alias = "operator",
-            value_name = "NAMESPACE",
-            default_value = "borealis-system"
-        )]
+        #[arg(long = "operator-namespace", value_name = "NAMESPACE", default_value = "borealis-system")]
         operator: String,
     },
     /// Print a shell completion script for the `kubectl-aurora` command.
@@ -429,12 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn released_names_are_aliases() {
+    fn cut_is_an_alias_of_partition() {
         assert_eq!(meaning("break cut shop-0"), meaning("break partition shop-0"));
-        assert_eq!(meaning("break mend"), meaning("break heal")); // released spelling
-        for command in ["console", "report"] {
-            let with = |option: &str| meaning(&format!("{command} {option} ops"));
-            assert_eq!(with("--operator"), with("--operator-namespace"));
-        }
     }
 }

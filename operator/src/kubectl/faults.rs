@@ -72,7 +72,6 @@ pub(super) enum FaultCommand {
         second: Option<String>,
     },
     /// End the faults of keep-down, freeze, isolate and partition.
-    #[command(alias = "mend")]
     #[command(override_usage = "kubectl aurora break heal [OPTIONS] [CLUSTER] [TARGET]...")]
     Heal {
         /// Instances, storage nodes or zones. Defaults to the whole cluster.

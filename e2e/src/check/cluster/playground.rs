@@ -28,7 +28,7 @@ pub(crate) struct PlaygroundOptions {
     pub(crate) row_locks: Option<RowLockScope>,
     pub(crate) instances: u16,
     pub(crate) storage_nodes: u8,
-    /// Whether to enable network partitions (`--cuttable`).
+    /// Whether to enable network partitions (`--partitionable`).
     pub(crate) cuttable: bool,
     pub(crate) cache_bytes: Option<u64>,
     /// Whether to set a backtrack window, which enables the archive.
@@ -74,7 +74,7 @@ impl PlaygroundCluster {
         up.args(["playground", "up", "--port", "0", "--detach", "-f"]).arg(&file);
         up.arg("--data-dir").arg(&data);
         if options.cuttable {
-            up.arg("--cuttable");
+            up.arg("--partitionable");
         }
         if let Some(bytes) = options.cache_bytes {
             up.arg("--cache-bytes").arg(bytes.to_string());

@@ -126,7 +126,7 @@ fn require_opt_in(session: &mut Conn, address: &Address) -> Result<(), TestError
             "the cluster has not opted in to tests, which interrupt its clients and can leave wrong data. If that is acceptable, set its parameter {OPT_IN_PARAMETER} to ON"
         ),
         Err(SqlError::Server { code: ER_UNKNOWN_SYSTEM_VARIABLE, .. }) => {
-            format!("{address} is not Borealis 0.3.0 or later")
+            format!("{address} is not a Borealis instance")
         }
         Err(error) => return Err(error.into()),
     };

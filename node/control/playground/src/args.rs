@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use crds::target_time::TargetTime;
@@ -269,7 +269,7 @@ pub(crate) struct SnapshotsArgs {
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
     /// Delete the snapshot. Clusters created from the snapshot are not affected.
-    #[arg(long, requires = "name", conflicts_with_all = ["export", "format", "output"])]
+    #[arg(long, requires = "name", conflicts_with_all = ["export", "output"])]
     pub(crate) delete: bool,
     #[command(flatten)]
     pub(crate) output: SnapshotOutputArgs,
@@ -279,24 +279,10 @@ pub(crate) struct SnapshotsArgs {
 pub(crate) struct SnapshotOutputArgs {
     /// Export the snapshot's live rows to a new file that you can share or copy to another host.
     #[arg(long, value_name = "FILE")]
-    export: Option<PathBuf>,
-    /// Output format. Default: table.
-    #[arg(short = 'o', value_enum, conflicts_with = "export")]
-    format: Option<OutputFormat>,
-    /// An output format. Any other value is the file to export to, as in earlier releases.
-    #[arg(long, hide = true, conflicts_with_all = ["export", "format"])]
-    output: Option<PathBuf>,
-}
-
-impl SnapshotOutputArgs {
-    /// Returns the output format and the file to export to.
-    pub(crate) fn format_and_file(&self) -> (OutputFormat, Option<&Path>) {
-        let output = self.output.as_deref();
-        match output.and_then(Path::to_str).and_then(|text| OutputFormat::from_str(text, true).ok()) {
-            Some(format) => (format, None),
-            None => (self.format.unwrap_or(OutputFormat::Table), self.export.as_deref().or(output)),
-        }
-    }
+    pub(crate) export: Option<PathBuf>,
+    /// Output format.
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = OutputFormat::Table, conflicts_with = "export")]
+    pub(crate) output: OutputFormat,
 }
 
 #[derive(Args, Debug)]
@@ -424,7 +410,7 @@ pub(crate) struct UpArgs {
     pub(crate) cache_bytes: Option<u64>,
     /// Proxy all connections between nodes so that `partition` can simulate network partitions. The proxy
     /// reduces performance.
-    #[arg(long, alias = "cuttable", help_heading = "Network options")]
+    #[arg(long, help_heading = "Network options")]
     pub(crate) partitionable: bool,
     /// How long to wait for the cluster to be ready, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
@@ -439,7 +425,7 @@ pub(crate) struct UpArgs {
     #[arg(long, alias = "seed", value_name = "FILE", help_heading = "Restore options")]
     pub(crate) from_snapshot: Option<PathBuf>,
     /// Skip verification of the snapshot, because it has just been verified.
-    #[arg(long, alias = "trusted", hide = true, requires = "from_snapshot")]
+    #[arg(long, hide = true, requires = "from_snapshot")]
     pub(crate) skip_verification: bool,
     #[command(flatten)]
     pub(crate) store: RestoreFromStoreArgs,

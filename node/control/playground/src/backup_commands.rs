@@ -42,7 +42,7 @@ pub(crate) fn snapshot(
     if let Some(name) = name.clone().filter(|name| RESERVED_NAMES.contains(&name.as_str())) {
         return Err(SnapshotError::ReservedName { name, data_dir: layout.root().to_owned() }.into());
     }
-    let (format, output) = output.format_and_file();
+    let (format, output) = (output.output, output.export.as_deref());
     if let Some(path) = output.filter(|path| path.exists()) {
         return Err(SnapshotError::FileExists(path.to_owned()).into());
     }
@@ -116,7 +116,7 @@ pub(crate) fn snapshots(
     export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
     let snapshot_dir = SnapshotDir::new(layout);
-    let (format, file) = args.output.format_and_file();
+    let (format, file) = (args.output.output, args.output.export.as_deref());
     let Some(name) = &args.name else {
         if file.is_some() {
             return Err(SnapshotError::ExportWithoutName.into());
@@ -187,12 +187,15 @@ pub(crate) fn clone(layout: &DataDir, args: &CloneArgs) -> Result<(), Playground
     drop(dir_lock);
     let mut up =
         Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);
-    up.args(["playground", "up", "--detach", "--data-dir"]).arg(to.root()).arg("--seed").arg(backup.dir());
+    up.args(["playground", "up", "--detach", "--data-dir"])
+        .arg(to.root())
+        .arg("--from-snapshot")
+        .arg(backup.dir());
     up.args(args.file.iter().flat_map(|file| ["--file".as_ref(), file.as_os_str()]));
     up.args(args.port.iter().flat_map(|port| ["--port".to_owned(), port.to_string()]));
     // Skip verification for a snapshot of the current state, which the source cluster's supervisor has just
     // verified.
-    up.args((args.snapshot.is_none() && args.at.is_none()).then_some("--trusted"));
+    up.args((args.snapshot.is_none() && args.at.is_none()).then_some("--skip-verification"));
     let exit_status = up.status().map_err(system_error("start the clone"));
     if let Some(name) = &hidden {
         snapshot_dir.remove(name)?;

@@ -177,9 +177,8 @@ pub(crate) fn send_request_within(
     request: &ControlRequest,
     timeout: Duration,
 ) -> Result<ControlResponse, PlaygroundError> {
-    let record =
-        layout.record()?.ok_or_else(|| DataDirError::NotFound { path: layout.root().to_path_buf() })?;
-    match control::send_request(&layout.control_socket_for(&record), request, timeout)? {
+    layout.record()?.ok_or_else(|| DataDirError::NotFound { path: layout.root().to_path_buf() })?;
+    match control::send_request(&layout.control_socket(), request, timeout)? {
         ControlResponse::Rejected(text) => Err(PlaygroundError::Rejected(text)),
         answer => Ok(answer),
     }

@@ -138,7 +138,7 @@ pub(crate) struct PlaygroundMetadata {
     /// The first of the consecutive ports that are used for everything except MySQL connections.
     #[serde(rename = "block")]
     pub(crate) port_block: Option<u16>,
-    /// Path of the control socket, stored because earlier releases read it. The path is wrong if the
+    /// Path of the control socket, which release 0.4.0 requires after a downgrade. The path is wrong if the
     /// directory has been copied or moved.
     pub(crate) control: PathBuf,
 }
@@ -423,17 +423,6 @@ impl DataDir {
     /// Returns the path of the supervisor's control socket.
     pub(crate) fn control_socket(&self) -> PathBuf {
         self.root.join(CONTROL_SOCKET)
-    }
-
-    /// Returns the path of the socket on which commands reach the supervisor. If the data directory's path
-    /// was long, earlier releases put the socket elsewhere. That other socket is used only while a supervisor
-    /// has this directory locked, so that a copy of the directory never controls the original cluster.
-    pub(crate) fn control_socket_for(&self, record: &PlaygroundMetadata) -> PathBuf {
-        let outside = !record.control.ends_with(CONTROL_SOCKET) && !self.control_socket().exists();
-        match outside && matches!(self.try_lock(), Err(DataDirError::AlreadyRunning { .. })) {
-            true => record.control.clone(),
-            false => self.control_socket(),
-        }
     }
 
     /// Returns the device and inode of the directory currently at this path.

@@ -29,7 +29,7 @@ pub(crate) fn spawn(
 ) -> io::Result<Child> {
     command.arg0("borealis-node").stdin(Stdio::null());
     if let Some(handoff_receiver) = handoff_receiver {
-        command.arg("--side-door").stdin(OwnedFd::from(handoff_receiver));
+        command.arg("--socket-handoff").stdin(OwnedFd::from(handoff_receiver));
     }
     spawn_in_session(command, log)
 }

@@ -86,7 +86,7 @@ impl Platform for PlaygroundPlatform {
                     .join(&name);
                 fs::copy(self.snapshot_password_file(&name), cluster_dir.password_file())
                     .map_err(PlatformError::backend)?;
-                extra_arguments.extend(["--seed".to_owned(), seed.display().to_string()]);
+                extra_arguments.extend(["--from-snapshot".to_owned(), seed.display().to_string()]);
                 let cluster_dir = cluster_dir.clone();
                 Box::new(move || {
                     bootstrap_from_snapshot(&seed, false, &cluster_dir, &cluster)
@@ -100,8 +100,10 @@ impl Platform for PlaygroundPlatform {
                 };
                 let source = self.runner(&source)?;
                 cluster_dir.copy_password_from(&source.layout).map_err(PlatformError::backend)?;
-                extra_arguments
-                    .extend(["--seed".to_owned(), source.layout.snapshots_dir().display().to_string()]);
+                extra_arguments.extend([
+                    "--from-snapshot".to_owned(),
+                    source.layout.snapshots_dir().display().to_string(),
+                ]);
                 let cluster_dir = cluster_dir.clone();
                 Box::new(move || {
                     let snapshot = match target_time {
