@@ -159,7 +159,7 @@ pub(crate) struct ObservedPod {
     /// Whether the pod's phase is neither `Succeeded` nor `Failed`.
     pub(crate) alive: bool,
     pub(crate) labels: BTreeMap<String, String>,
-    /// The pod's revision; `None` if an older operator created the pod.
+    /// The revision in the pod's annotation.
     pub(crate) revision: Option<String>,
     /// The time of the last `kubectl rollout restart` before the pod was created.
     pub(crate) restarted_at: Option<String>,

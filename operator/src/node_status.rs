@@ -38,8 +38,7 @@ pub(crate) struct ObservedNode {
 }
 
 impl ObservedNode {
-    /// Returns whether a storage node has everything that was decided before it started. Older releases
-    /// report no positions and count as caught up.
+    /// Returns whether a storage node has everything that was decided before it started.
     pub(crate) fn has_caught_up(&self) -> bool {
         let Some(NodeStatus::Storage(StorageStatus { ordered: Some(positions), .. })) = &self.status else {
             return true;
@@ -319,7 +318,6 @@ mod tests {
         assert!(!report(1, "b", Some(9)));
         assert!(report(1, "b", Some(10)));
         assert!(!report(1, "c", Some(10)), "another run has a debt of its own");
-        assert!(report(2, "d", None), "an older release does not say how far it is");
     }
 
     #[test]

@@ -42,23 +42,16 @@ const COMMAND_MANAGERS: [&str; 3] = ["kubectl-annotate", "kubectl-patch", "kubec
 pub(crate) struct ManifestRequestAnnotations {
     /// The annotations that are currently on the resource.
     pub(crate) present: BTreeMap<&'static str, String>,
-    /// The annotations that the last client-side apply contained and that have been removed since.
-    pub(crate) removed: BTreeMap<&'static str, String>,
 }
 
 impl ManifestRequestAnnotations {
     pub(crate) fn from_cluster(cluster: &AuroraCluster) -> ManifestRequestAnnotations {
         let mut all = ManifestRequestAnnotations::default();
         for annotation in ONE_SHOT_ANNOTATIONS {
-            match cluster.annotations().get(annotation) {
-                Some(value) if is_from_manifest(cluster, annotation, value) => {
-                    all.present.insert(annotation, value_as_stored_in_status(value));
-                }
-                Some(_) => {}
-                None => {
-                    let value = last_applied_annotation(cluster, annotation);
-                    all.removed.extend(value.map(|value| (annotation, value_as_stored_in_status(&value))));
-                }
+            if let Some(value) = cluster.annotations().get(annotation)
+                && is_from_manifest(cluster, annotation, value)
+            {
+                all.present.insert(annotation, value_as_stored_in_status(value));
             }
         }
         all

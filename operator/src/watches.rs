@@ -36,8 +36,7 @@ impl ResourceWatches {
         watches.watch_children::<Service>(ChildKind::Service, services);
         watches.watch_children::<EndpointSlice>(ChildKind::EndpointSlice, slices);
         watches.watch_children::<PodDisruptionBudget>(ChildKind::PodDisruptionBudget, budgets);
-        // Do not wait for the Secret watch, because an RBAC role written for an earlier release does not
-        // allow it.
+        // Do not wait for the Secret watch, because a role that the user manages may not allow it.
         watches.watch_children::<Secret>(ChildKind::Secret, watch::Sender::new(false));
         watches.watch_pods();
         watches

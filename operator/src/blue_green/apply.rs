@@ -15,9 +15,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::finalizer::{Error as FinalizerError, finalizer};
 use kube::{Api, Resource, ResourceExt};
 use node_api::blue_green::DeploymentStatus;
-use node_error_codes::ER_PARSE_ERROR;
 use node_setup::blue_green::{DeploymentController, DeploymentError, DeploymentProgress};
-use node_setup::sql::SqlError;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -153,14 +151,8 @@ pub(super) async fn apply(
             DeploymentStep::ReleaseGreen { name, patch } => {
                 clusters.patch(&name, &parameters, &Patch::Merge(patch)).await?;
             }
-            DeploymentStep::RemoveRecords { sides, allows_old_image } => {
-                match session.run(move |controller| controller.remove(&sides)).await {
-                    Err(DeploymentError::Sql {
-                        source: SqlError::Server { code: ER_PARSE_ERROR, .. },
-                        ..
-                    }) if allows_old_image => {}
-                    removed => removed?,
-                }
+            DeploymentStep::RemoveRecords { sides } => {
+                session.run(move |controller| controller.remove(&sides)).await?;
             }
         }
     }

@@ -49,8 +49,8 @@ pub(super) enum DeploymentStep {
     RequestSwitchover { attempt: u32, timeout: Duration },
     /// Applies the patch that lets the operator write to green.
     ReleaseGreen { name: String, patch: Value },
-    /// Removes the deployment from these clusters. An image that predates deployments does not know the command.
-    RemoveRecords { sides: Vec<Side>, allows_old_image: bool },
+    /// Removes the deployment from these clusters.
+    RemoveRecords { sides: Vec<Side> },
     /// Lets Kubernetes delete the resource, and ends the reconciliation.
     RemoveFinalizer,
 }
@@ -176,7 +176,7 @@ fn deletion_steps(observed: &ObservedDeployment) -> Vec<DeploymentStep> {
     let ObservedDeployment { blue, green, .. } = observed;
     let sides = [blue.as_ref().map(|_| Side::Blue), green.as_ref().map(|_| Side::Green)];
     let sides = sides.into_iter().flatten().collect();
-    let mut steps = vec![DeploymentStep::RemoveRecords { sides, allows_old_image: green.is_none() }];
+    let mut steps = vec![DeploymentStep::RemoveRecords { sides }];
     let replaced = blue.as_ref().filter(|blue| BlueGreenRole::of(blue).replaced_by.is_some());
     steps.extend(observed.standby().map(|green| release_green(green, replaced)));
     steps.push(DeploymentStep::RemoveFinalizer);

@@ -350,7 +350,7 @@ pub(super) async fn observe_running_state(
     let zones = missing_zone_labels(context, &pods).await;
     let (instances, storage_nodes) = observe_nodes(context, desired, &pods);
     let sizes = (volumes.as_ref(), verified_sizes.as_ref());
-    let workloads = workloads::observe(context, at, cluster, desired, &children, &instances, sizes).await?;
+    let workloads = workloads::observe(desired, &children, &instances, sizes);
     let has_former_owner = |child: &ObservedChild| child.owner.as_ref().is_some_and(|owner| *owner != uid);
     let was_contacted = |pod: &ObservedPod| pod.address.is_none() || context.nodes.get(&pod.uid).contacted;
     if matches!(credentials.secret, SecretState::OwnedByDeletedCluster)

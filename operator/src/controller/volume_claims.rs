@@ -81,7 +81,7 @@ pub(super) async fn observe(
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);
     let listed = match claims.list_metadata(&ListParams::default()).await {
         Ok(listed) => listed.items,
-        // An RBAC role written for an earlier release does not allow listing PVCs.
+        // A role that the user manages may not allow listing PVCs.
         Err(kube::Error::Api(status)) if status.code == 403 => {
             observed.cache.claims_listed_at = Some(Instant::now());
             return Ok(());

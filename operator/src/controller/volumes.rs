@@ -198,7 +198,7 @@ pub(crate) async fn observe_volumes(
     let labels = cluster_selector(&at.name);
     let (claims, read_error) = match claims.list(&ListParams::default().labels(&labels)).await {
         Ok(claims) => (claims.items, None),
-        // An RBAC role written for an earlier release does not allow listing PVCs.
+        // A role that the user manages may not allow listing PVCs.
         Err(kube::Error::Api(status)) if status.code == 403 => (vec![], Some(status.message.clone())),
         Err(error) => return Err(error),
     };

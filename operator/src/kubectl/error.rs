@@ -80,8 +80,6 @@ pub(crate) enum PluginError {
     RowsLost { table: String, first: u64 },
     #[error("the container is not running")]
     ContainerNotRunning,
-    #[error("the pod's image is too old for `break kill` (run `kubectl aurora upgrade`)")]
-    NoSigquitHandler,
     #[error("the process of {pod} is still running after SIGQUIT: check `kubectl logs {pod}`")]
     StillRunning { pod: String },
     #[error("{time} is in the future; the current time is {now}")]
@@ -124,8 +122,6 @@ pub(crate) enum PluginError {
     ReplacementTimeout { node: String },
     #[error("{name} has no archive pod and therefore no backups: set spec.backtrackWindow or spec.backup")]
     NoArchive { name: String },
-    #[error("the image of {pod} may be too old for `verify`: run `kubectl aurora upgrade {name}`")]
-    ImageTooOld { pod: String, name: String },
     #[error("failed to write {output}; see the error above")]
     WriteReport { output: String },
     #[error(
@@ -160,8 +156,6 @@ pub(crate) enum PluginError {
         #[source]
         source: Box<PluginError>,
     },
-    #[error("the pod's image is too old for faults with a duration (run `kubectl aurora upgrade`)")]
-    NoTimedFaults,
     #[error("cannot start the fault of {pod}")]
     StartFault {
         pod: String,

@@ -17,10 +17,8 @@ use super::faults::force_delete_pods;
 
 /// How long the kubelet may take to report that a container has exited.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The bit of SIGQUIT, signal 3, in the signal masks of `/proc/PID/status`.
-const SIGQUIT_MASK: u64 = 1 << 2;
 
-/// A running container whose process handles SIGQUIT.
+/// A running container in which the user may run commands.
 struct KillTarget<'a> {
     pod: &'a str,
     container: &'static str,
@@ -77,10 +75,8 @@ fn inspect_container<'a>(
 ) -> Result<KillTarget<'a>, PluginError> {
     let container_id =
         running_container_id(kubectl, pod, container)?.ok_or(PluginError::ContainerNotRunning)?;
-    let status = kubectl.run(&["exec", pod, "--container", container, "--", "cat", "/proc/1/status"])?;
-    if !handles_sigquit(&status) {
-        return Err(PluginError::NoSigquitHandler);
-    }
+    // The exit code of `kill` proves nothing, so check first that the user may exec into the pod.
+    kubectl.run(&["exec", pod, "--container", container, "--", "true"])?;
     Ok(KillTarget { pod, container, container_id })
 }
 
@@ -94,11 +90,4 @@ fn running_container_id(
     let running =
         statuses.find(|status| status["name"] == container && status["state"]["running"].is_object());
     Ok(running.and_then(|status| status["containerID"].as_str()).map(str::to_owned))
-}
-
-/// Returns whether the content of `/proc/PID/status` lists a handler for SIGQUIT.
-fn handles_sigquit(process_status: &str) -> bool {
-    let mask = process_status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-        .is_some_and(|mask| mask & SIGQUIT_MASK != 0)
 }

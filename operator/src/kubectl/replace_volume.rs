@@ -111,10 +111,9 @@ fn merge_positions(newest: &mut Vec<WriterSlotPosition>, node: &StorageStatus) {
     }
 }
 
-/// Returns whether a storage node is voting and has reached the log positions in `newest`. Older releases
-/// report no positions, so their nodes count as caught up whenever they vote.
+/// Returns whether a storage node is voting and has reached the log positions in `newest`.
 fn has_caught_up(node: &StorageStatus, newest: &[WriterSlotPosition]) -> bool {
-    let Some(positions) = &node.ordered else { return node.voting };
+    let positions = node.ordered.as_deref().unwrap_or_default();
     node.voting
         && newest.iter().all(|at| {
             positions.iter().any(|one| one.seat == at.seat && position_key(one) >= position_key(at))
@@ -211,10 +210,7 @@ mod tests {
         let mut newest = Vec::new();
         merge_positions(&mut newest, &node(&[5, 2]));
         merge_positions(&mut newest, &node(&[4, 3]));
-        assert!(
-            has_caught_up(&node(&[5, 3]), &newest)
-                && has_caught_up(&StorageStatus { ordered: None, ..node(&[]) }, &newest)
-        );
+        assert!(has_caught_up(&node(&[5, 3]), &newest));
         assert!(!has_caught_up(&node(&[5, 2]), &newest) && !has_caught_up(&node(&[9]), &newest));
     }
 }

@@ -77,7 +77,7 @@ pub(super) fn end(
                 print_line(&format!("{pod} is no longer {}", kind.describe()));
                 has_ended = true;
             }
-            Ok(Err(_)) | Err(PluginError::NoTimedFaults) => {}
+            Ok(Err(_)) => {}
             Err(error) if has_fault(cluster, pod) => {
                 failure = Some(PluginError::EndFault { pod: pod.clone(), source: Box::new(error) });
             }
@@ -105,12 +105,7 @@ pub(super) fn run_in_pods(
 ) -> Vec<Result<String, PluginError>> {
     kubectl.block_on(join_all(pods.iter().map(|pod| async move {
         let exec = ["exec", pod, "--container", container_name(cluster, pod), "--", NODE_BINARY, "fault"];
-        match kubectl.request(&[&exec, arguments].concat(), "").await {
-            Err(PluginError::KubectlFailed { stderr }) if stderr.contains("unrecognized subcommand") => {
-                Err(PluginError::NoTimedFaults)
-            }
-            result => result,
-        }
+        kubectl.request(&[&exec, arguments].concat(), "").await
     })))
 }
 

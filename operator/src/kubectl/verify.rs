@@ -58,12 +58,7 @@ pub(super) fn verify(
         kubectl.block_on(async { tokio::time::timeout(kubectl.timeout, exec.args(command).status()).await });
     let timed_out = |_| PluginError::VerifyTimeout { seconds: kubectl.timeout.as_secs() };
     let exit_status = finished.map_err(timed_out)?.map_err(spawn_error("kubectl"))?;
-    match exit_status.code() {
-        Some(0) => Ok(ExitCode::SUCCESS),
-        // Exit code 2 means that the binary did not recognize the command line.
-        Some(2) => Err(PluginError::ImageTooOld { pod: pod.to_string(), name: name.to_string() }),
-        _ => Ok(ExitCode::FAILURE),
-    }
+    Ok(if exit_status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Builds the command to run in the pod, using the directory and the bucket that the running archive uses.

@@ -8,7 +8,7 @@ case $* in
   'get endpointslices --watch '*) exec tail --pid=$PPID --lines=+1 --follow slice-events ;;
   'get endpointslices '*) cat slices ;;
   'get pod '*) [ ! -e pod ] || cat pod ;;
-  'exec '*' cat /proc/1/status') cat process-status ;;
+  'exec '*' -- true') [ ! -e "$2.error" ] || ! cat "$2.error" >&2 ;;
   'exec '*' kill -QUIT 1') echo '{}' >pod ;;
   'exec '*' fault '*) [ ! -e "$2.error" ] && cat fault-output || ! cat "$2.error" >&2 ;;
   'get networkpolicies '*) cat policies ;;

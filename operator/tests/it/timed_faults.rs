@@ -20,8 +20,8 @@ fn fault_starts_on_all_targets_or_on_none() {
     let start = "exec shop-storage-1 --container storage -- borealis-node fault start isolate-inbound 120s";
     assert!(kubectl.take_requests().contains(start));
 
-    kubectl.write("shop-storage-1.error", "error: unrecognized subcommand 'fault'");
-    assert!(kubectl.error_of(command).contains("shop-storage-1: the pod's image is too old"));
+    kubectl.write("shop-storage-1.error", "pods/exec is forbidden");
+    assert!(kubectl.error_of(command).contains("shop-storage-1: pods/exec is forbidden"));
     assert!(!kubectl.take_requests().contains("fault start"));
 }
 

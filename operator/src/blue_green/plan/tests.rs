@@ -70,7 +70,7 @@ fn protected_release() -> DeploymentStep {
 }
 
 fn remove_both_records() -> DeploymentStep {
-    RemoveRecords { sides: vec![Side::Blue, Side::Green], allows_old_image: false }
+    RemoveRecords { sides: vec![Side::Blue, Side::Green] }
 }
 
 #[test]
@@ -263,14 +263,14 @@ fn deletion_waits_for_a_running_switchover_and_then_passes_on_the_protection() {
 #[test]
 fn deletion_needs_only_the_clusters_that_exist() {
     let without_blue = deleted(ObservedDeployment { blue: None, ..active_deployment() });
-    let remove = RemoveRecords { sides: vec![Side::Green], allows_old_image: false };
+    let remove = RemoveRecords { sides: vec![Side::Green] };
     assert_eq!(plan_for(&without_blue, Provisioning, 0).steps, [remove, release(None), RemoveFinalizer]);
 
     let mut without_green = deleted(new_deployment());
     assert_eq!(without_green.stage(), ReconcileStage::Ended);
     without_green.deployment.finalizers_mut().push(FINALIZER.to_owned());
     assert_eq!(without_green.stage(), ReconcileStage::Active);
-    let remove = RemoveRecords { sides: vec![Side::Blue], allows_old_image: true };
+    let remove = RemoveRecords { sides: vec![Side::Blue] };
     assert_eq!(plan_for(&without_green, Provisioning, 0).steps, [remove, RemoveFinalizer]);
 }
 

@@ -60,6 +60,5 @@ async fn send_to(
     if let Err(error) = &result {
         debug!(%node, %error, "failed to send the storage pods' addresses to a node");
     }
-    // A node of an older release rejects the request.
     matches!(result, Ok(()) | Err(ClientError::Rejected { .. }))
 }

@@ -10,7 +10,7 @@ use super::{NodeRequestError, admin_authorization, load_trust};
 use crate::child_cache::ClusterRef;
 use crate::context::Context;
 
-/// A failure is only logged, because earlier releases do not know the request.
+/// A failure is only logged, because the former writer may be down.
 pub(super) async fn report(context: &Context, at: &ClusterRef, instance: IpAddr, desired: &ValidatedCluster) {
     let send = async {
         let authorization = admin_authorization(context, at, desired).await?;

@@ -16,8 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::pod::{apply_overrides, component_overrides};
-use super::pod_settings::apply_pod_settings;
+use super::pod::component_overrides;
 
 /// Annotation with [`BaseTemplates`] as JSON. It is on the StatefulSet, or on its Service while the
 /// StatefulSet is being recreated.
@@ -36,9 +35,6 @@ const BASE_TEMPLATES_MAX: usize = 3;
 pub(crate) struct BaseTemplates {
     /// One base template per image. The last entry is the current one.
     images: Vec<PodTemplateForImage>,
-    /// The revision assumed for pods without a revision annotation, which an older operator created.
-    #[serde(rename = "unmarked")]
-    pub(crate) legacy_revision: Option<String>,
     /// Absent until this operator sets the instances' image, because an earlier operator's template must not change.
     #[serde(skip_serializing_if = "Option::is_none")]
     settings: Option<TemplateSettings>,
@@ -68,33 +64,6 @@ struct PodTemplateForImage {
 }
 
 impl BaseTemplates {
-    /// Adopts the pod template of a StatefulSet that an older operator created. Its pods count as up to date
-    /// if the cluster's spec has not changed since then (`unchanged`), or if applying the spec leaves the
-    /// template as it is.
-    pub(crate) fn adopt(
-        template: &Value,
-        desired: &ValidatedCluster,
-        component: Component,
-        unchanged: bool,
-    ) -> BaseTemplates {
-        let container = &template["spec"]["containers"][0];
-        let text = |name: &str| container[name].as_str().unwrap_or_default();
-        let image = text("image").to_owned();
-        let mut rendered =
-            apply_overrides(template.clone(), desired, component, (&image, text("imagePullPolicy")));
-        apply_pod_settings(&mut rendered, component_overrides(desired, component));
-        if let Some(annotations) = rendered["metadata"]["annotations"].as_object_mut() {
-            annotations.remove(ANNOTATION_REVISION);
-        }
-        let as_specified = unchanged || is_canonically_equal(&rendered, template);
-        let legacy_revision = as_specified.then(|| pod_revision(desired, component, &image));
-        BaseTemplates {
-            images: vec![PodTemplateForImage { image, base_template: template.clone() }],
-            legacy_revision,
-            ..BaseTemplates::default()
-        }
-    }
-
     /// Records the [`ANNOTATION_RESTARTED_AT`] of the StatefulSet's current template.
     pub(crate) fn observe_restart(&mut self, restarted_at: Option<&str>) {
         let ignored = self.ignored_restart.get_or_insert_with(|| restarted_at.unwrap_or_default().to_owned());
@@ -175,16 +144,6 @@ pub(crate) fn pod_revision(desired: &ValidatedCluster, component: Component, ima
     format!("{:016x}", xxh3_64(text.as_bytes()))
 }
 
-/// Returns whether two JSON values are equal, ignoring null and empty fields.
-fn is_canonically_equal(one: &Value, other: &Value) -> bool {
-    let canonical = |value| {
-        let mut text = String::new();
-        write_canonical(value, &mut text);
-        text
-    };
-    canonical(one) == canonical(other)
-}
-
 /// Appends a canonical form of `value`, with sorted keys and without empty fields.
 fn write_canonical(value: &Value, text: &mut String) {
     match value {
@@ -218,12 +177,11 @@ fn write_canonical(value: &Value, text: &mut String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::build::pod::base_template;
-    use crate::controller::build::tests::{settings, shop};
+    use crate::controller::build::tests::shop;
 
     fn base_templates(images: &[&str]) -> BaseTemplates {
         let old = json!({ "spec": { "containers": [{ "image": "a:1" }] } });
-        let begin = BaseTemplates::adopt(&old, &shop(|_| {}), Component::Storage, true);
+        let begin = BaseTemplates::default().with_image("a:1", "a:1", || old);
         images
             .iter()
             .fold(begin, |base_templates, image| base_templates.with_image(image, "own:2", || json!("new")))
@@ -292,30 +250,13 @@ mod tests {
     }
 
     #[test]
-    fn legacy_pods_are_current_unless_spec_changed() {
-        let named = |labels: &[(&str, &str)]| {
-            let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-            shop(|spec| spec.instance_template.labels.extend(labels))
-        };
-        let (then, component) = (named(&[]), Component::Instance);
-        let mut template = apply_overrides(
-            base_template(&then, component, &settings()),
-            &then,
-            component,
-            ("a:1", "Always"),
-        );
-        template["metadata"]["annotations"] = Value::Null;
-        template["spec"]["dnsPolicy"] = json!("ClusterFirst");
-        let legacy_revision = |now: &ValidatedCluster, unchanged| {
-            BaseTemplates::adopt(&template, now, component, unchanged).legacy_revision
-                == Some(pod_revision(now, component, "a:1"))
-        };
-        assert!(legacy_revision(&then, true) && legacy_revision(&then, false));
-        assert!(!legacy_revision(&named(&[("team", "web")]), false));
-    }
-
-    #[test]
     fn empty_values_do_not_affect_revision() {
+        let is_canonically_equal = |one: &Value, other: &Value| {
+            let (mut first, mut second) = (String::new(), String::new());
+            write_canonical(one, &mut first);
+            write_canonical(other, &mut second);
+            first == second
+        };
         assert!(is_canonically_equal(
             &json!({ "a": 1, "b": {}, "c": null, "d": { "e": [] } }),
             &json!({ "a": 1 })

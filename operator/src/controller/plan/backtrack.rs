@@ -236,11 +236,7 @@ fn is_archive_reachable(observed: &ObservedCluster) -> bool {
 /// Returns whether the backtrack can proceed although some storage pods are stuck terminating.
 fn can_proceed_with_quorum(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
     let remaining: Vec<&ObservedPod> = observed.storage.iter().filter_map(|node| node.pod.as_ref()).collect();
-    // Only the operator's own image is known to restore a volume from a quorum of disks. Older images need
-    // all disks.
-    let is_own_image = observed.status.upgrade_available.is_none();
-    is_own_image
-        && is_archive_reachable(observed)
+    is_archive_reachable(observed)
         && remaining.len() <= max_unavailable_storage_nodes(desired).into()
         && remaining.iter().all(|pod| pod.deleting)
 }

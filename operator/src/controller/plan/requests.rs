@@ -1,7 +1,7 @@
 //! Marks one-shot annotations as handled, so that applying the same manifest again does nothing (see `crate::requests`).
 
 use crds::conditions::EventReason;
-use crds::names::{ANNOTATION_BACKTRACK_TO, ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_FAILOVER_TO};
+use crds::names::{ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO};
 use kube::runtime::events::EventType;
 
 use super::ReconcileStep;
@@ -43,15 +43,6 @@ fn record_handled(observed: &ObservedCluster, annotation: &'static str, value: &
 /// Updates the record of handled values for annotations that have no pending request.
 pub(super) fn steps(observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let mut steps = Vec::new();
-    // Earlier operator releases removed a handled annotation without recording its value, so record those
-    // that the last applied manifest still contains.
-    for annotation in [ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_DELETE_SNAPSHOT] {
-        if let Some(value) = observed.manifest.removed.get(annotation)
-            && handled_values(&observed.status, annotation).is_empty()
-        {
-            steps.push(record_handled(observed, annotation, value));
-        }
-    }
     if let Some(value) = observed.manifest.present.get(ANNOTATION_BACKTRACK_TO)
         && is_handled(observed, ANNOTATION_BACKTRACK_TO)
         && handled_values(&observed.status, ANNOTATION_BACKTRACK_TO).last() != Some(value)

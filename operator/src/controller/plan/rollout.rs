@@ -216,7 +216,7 @@ fn desired_revision(desired: &ValidatedCluster, component: Component) -> String 
 /// created from the current template.
 fn is_up_to_date(pod: Option<&ObservedPod>, pinned: &BaseTemplates, target_revision: &str) -> bool {
     let matches = |pod: &ObservedPod| {
-        pod.revision.as_deref().or(pinned.legacy_revision.as_deref()) == Some(target_revision)
+        pod.revision.as_deref() == Some(target_revision)
             && (pinned.requested_restart.is_none() || pinned.requested_restart == pod.restarted_at)
     };
     pod.is_none_or(matches)

@@ -27,11 +27,9 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
         let settings = desired_settings(desired, instance.ordinal);
         let status = instance.live_status()?;
         let reported = status.settings.as_ref()?;
-        let differs =
-            reported.told != settings || reported.generation.as_ref().is_some_and(|it| *it != generation);
-        // Releases that report no generation accept settings only once they have started.
-        let is_starting = matches!(status.state, InstanceState::Starting | InstanceState::Recovering);
-        let accepts_settings = status.ready || is_starting && reported.generation.is_some();
+        let differs = reported.told != settings || reported.generation.as_ref() != Some(&generation);
+        let accepts_settings =
+            status.ready || matches!(status.state, InstanceState::Starting | InstanceState::Recovering);
         let address = instance.pod.as_ref()?.address.filter(|_| differs && accepts_settings)?;
         let tiers =
             (0..desired.instances).map(|ordinal| (desired.name.instance(ordinal), desired.tier(ordinal)));
@@ -47,7 +45,7 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
 }
 
 /// Returns whether an instance reports that it has applied the spec's settings, as far as it can without a restart.
-/// Older releases report no settings, and the rollout replaces their pods instead.
+/// An instance that a simulated fault has stopped reports no settings, and counts as confirmed.
 pub(crate) fn has_confirmed_settings(desired: &ValidatedCluster, instance: &ObservedInstance) -> bool {
     instance.live_status().is_some_and(|status| {
         status.settings.as_ref().is_none_or(|current| {
@@ -82,16 +80,13 @@ pub(super) fn can_apply_settings_live(
     instance: &ObservedInstance,
 ) -> bool {
     let Some(pod) = &instance.pod else { return true };
-    let started_with_parameters = || pod.parameters == accepted_parameters(desired, observed);
-    match instance.live_status().map(|status| (status.tier, &status.settings)) {
-        Some((_, Some(current))) => {
+    match instance.live_status().and_then(|status| status.settings.as_ref()) {
+        Some(current) => {
             current.told != desired_settings(desired, instance.ordinal) || current.at_restart.is_empty()
         }
-        // Older releases read their settings only at startup.
-        Some((tier, None)) => started_with_parameters() && tier == desired.tier(instance.ordinal),
-        // The instance has reported no status. If its pod is failing and was started with other parameters,
+        // The instance has reported no settings. If its pod is failing and was started with other parameters,
         // those may be the cause, so it needs a restart.
-        None => pod.failure.is_none() || started_with_parameters(),
+        None => pod.failure.is_none() || pod.parameters == accepted_parameters(desired, observed),
     }
 }
 
@@ -124,10 +119,12 @@ mod tests {
 
     fn cluster_with_settings(change: impl Fn(&mut SettingsStatus)) -> ObservedCluster {
         let mut observed = observed_cluster("Wrr");
+        let generation = Some(observed.settings_generation());
         for instance in &mut observed.instances {
             if let Some(NodeStatus::Instance(status)) = &mut instance.node.status {
-                let reported = InstanceSettings { parameters: BTreeMap::new(), tier: 1 };
-                let mut current = SettingsStatus { told: reported, ..SettingsStatus::default() };
+                let told = InstanceSettings { parameters: BTreeMap::new(), tier: 1 };
+                let mut current =
+                    SettingsStatus { told, generation: generation.clone(), ..SettingsStatus::default() };
                 change(&mut current);
                 status.settings = Some(current);
             }
@@ -172,7 +169,6 @@ mod tests {
         assert!(sent("other:9", InstanceState::Available).is_some());
         assert_eq!(sent("uid:5", InstanceState::Available), None);
         assert_eq!(sent("uid:4", InstanceState::Stopping), None);
-        assert_eq!(sent("an earlier release", InstanceState::Available), None);
     }
 
     #[test]
@@ -209,12 +205,5 @@ mod tests {
         assert!(
             none_needs_restart(&desired, &observed) && accepted_parameters(&desired, &observed).is_empty()
         );
-    }
-
-    #[test]
-    fn older_release_needs_restart_for_new_parameter() {
-        let observed = observed_cluster("Wrr");
-        assert!(!none_needs_restart(&with_parameter("max_connections"), &observed));
-        assert!(steps(&with_parameter("max_connections"), &observed).is_empty());
     }
 }

@@ -6,6 +6,7 @@ use node_api::{InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
 
 use super::*;
 use crate::child_cache::{ObjectVersion, ObservedChild, ObservedPod};
+use crate::controller::build::base_templates::pod_revision;
 use crate::controller::build::tests::{owner, settings, shop};
 use crate::controller::build::{
     ANNOTATION_WRITER, BaseTemplates, ExistingWorkloads, GeneratedCredentials, ObservedBuildInputs,
@@ -20,13 +21,16 @@ pub(crate) fn default_spec() -> ValidatedCluster {
     shop(|spec| spec.image = Some(IMAGE.to_owned()))
 }
 
-/// Returns the workloads of up-to-date pods that have no revision annotation.
-fn legacy_workloads() -> ExistingWorkloads {
+fn current_revision(component: Component) -> Option<String> {
+    Some(pod_revision(&default_spec(), component, IMAGE))
+}
+
+fn current_workloads() -> ExistingWorkloads {
     let template = serde_json::json!({ "spec": { "containers": [{ "image": IMAGE }] } });
-    let base_templates = |component| BaseTemplates::adopt(&template, &default_spec(), component, true);
+    let base_templates = BaseTemplates::default().with_image(IMAGE, IMAGE, || template);
     ExistingWorkloads {
-        storage: base_templates(Component::Storage),
-        instances: base_templates(Component::Instance),
+        storage: base_templates.clone(),
+        instances: base_templates,
         ..ExistingWorkloads::default()
     }
 }
@@ -41,6 +45,7 @@ pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
             name: format!("shop-storage-{id}"),
             alive: true,
             ready: true,
+            revision: current_revision(Component::Storage),
             ..ObservedPod::default()
         }),
         node: ObservedNode::with_status(
@@ -81,7 +86,7 @@ pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
         children: Default::default(),
         applied: Default::default(),
         image: Some(IMAGE.to_owned()),
-        workloads: legacy_workloads(),
+        workloads: current_workloads(),
         missing_zone_labels: vec![],
         new_credentials: None,
         new_peer_certificates: None,
@@ -102,6 +107,7 @@ pub(crate) fn instance(ordinal: u16, role: char) -> ObservedInstance {
         address: format!("10.0.0.{}", ordinal + 1).parse().ok(),
         alive: true,
         ready: role != 'x',
+        revision: current_revision(Component::Instance),
         ..ObservedPod::default()
     };
     let status = InstanceStatus {

@@ -99,14 +99,9 @@ fn reason_and_message(
     let Some(archive) = &observed.archive else {
         return failure("the archive pod does not exist yet".to_owned());
     };
-    let Some(live_status) = archive.live_status() else {
+    if archive.live_status().is_none() {
         let cause = archive.pod.failure.as_deref().unwrap_or("the backup archive is not responding yet");
         return failure(cause.to_owned());
-    };
-    if live_status.snapshots.is_none() {
-        return failure(
-            "the cluster's image is too old to support snapshots: upgrade the cluster".to_owned(),
-        );
     }
     if let Some(cause) = &outcome.snapshot_error {
         return failure(cause.clone());
@@ -179,10 +174,6 @@ mod tests {
             (
                 reported(day, monday, observed_cluster("Wrr"), None),
                 "False SnapshotTrouble: the archive pod does not exist yet",
-            ),
-            (
-                reported(day, monday, cluster_with_snapshots(None), None),
-                "False SnapshotTrouble: the cluster's image is too old",
             ),
             (
                 reported(day, Some("a b"), cluster_with_snapshots(Some(none)), None),

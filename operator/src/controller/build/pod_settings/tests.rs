@@ -10,7 +10,7 @@ use super::*;
 use crate::controller::build::base_templates::pod_revision;
 use crate::controller::build::bootstrap::DiskBootstrap;
 use crate::controller::build::tests::{owner, settings};
-use crate::controller::build::{BaseTemplates, ObservedBuildInputs, desired_objects};
+use crate::controller::build::{ObservedBuildInputs, desired_objects};
 
 /// Returns a cluster that uses every feature for which the operator adds something to a pod.
 fn cluster_with(template: &Value) -> ValidatedCluster {
@@ -127,19 +127,6 @@ fn applying_the_settings_twice_changes_nothing() {
         apply_pod_settings(&mut again, &cluster_with(&all_settings()).instance_template);
         assert_eq!(again, template);
     }
-}
-
-#[test]
-fn adopted_pods_are_outdated_if_the_spec_adds_settings() {
-    let mut template = pod_templates(&json!({})).remove(1);
-    template["metadata"]["annotations"] = Value::Null;
-    let is_current = |settings: &Value| {
-        BaseTemplates::adopt(&template, &cluster_with(settings), Component::Instance, false)
-            .legacy_revision
-            .is_some()
-    };
-    assert!(is_current(&json!({})));
-    assert!(!is_current(&all_settings()));
 }
 
 #[test]

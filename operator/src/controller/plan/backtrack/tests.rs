@@ -167,13 +167,12 @@ fn backtrack_stuck_before_disk_changes_is_abandoned() {
     advance_clock(&mut stopping, TERMINATION_TIMEOUT);
     assert!(final_event(&mut stopping).contains("did not terminate: shop-0, shop-1, shop-2"));
 
-    for (stuck, has_archive, is_old_image) in [(3, true, false), (0, false, false), (1, true, true)] {
+    for (stuck, has_archive) in [(3, true), (0, false)] {
         let mut observed = cluster_at_stage(Replacing);
         observed.storage.iter_mut().skip(stuck).for_each(|node| node.pod = None);
         observed.storage.iter_mut().filter_map(|node| node.pod.as_mut()).for_each(|pod| pod.deleting = true);
         observed.archive = observed.archive.filter(|_| has_archive);
         assert_eq!(reconcile(&mut observed).1, Some(Replacing));
-        observed.status.upgrade_available = is_old_image.then(|| "newer".to_owned());
         advance_clock(&mut observed, TERMINATION_TIMEOUT);
         assert!(final_event(&mut observed).starts_with("BacktrackRefused"));
         assert_eq!(

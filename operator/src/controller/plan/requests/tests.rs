@@ -1,5 +1,5 @@
 use crds::cluster::AuroraCluster;
-use crds::names::ANNOTATION_SNAPSHOT;
+use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use kube::ResourceExt;
 
 use super::*;
@@ -148,15 +148,6 @@ fn recreated_resource_is_not_backtracked() {
     let mut fixture = TestCluster::new();
     fixture.cluster.status = None;
     assert_eq!(fixture.annotate(MANIFESTS[0], ANNOTATION_BACKTRACK_TO, "monday"), ["BacktrackRefused"]);
-}
-
-#[test]
-fn request_handled_by_earlier_release_is_not_repeated() {
-    let mut fixture = TestCluster::new();
-    set_annotation(&mut fixture.cluster, MANIFESTS[0], ANNOTATION_BACKTRACK_TO, "monday");
-    fixture.cluster.annotations_mut().remove(ANNOTATION_BACKTRACK_TO);
-    assert_eq!(fixture.settle(), NOTHING);
-    assert_eq!(fixture.annotate(MANIFESTS[0], ANNOTATION_BACKTRACK_TO, "monday"), NOTHING);
 }
 
 #[test]
