@@ -59,6 +59,32 @@ fn race_for_one_room(sessions: &mut [Conn], (level, search): (&str, &str), note:
     assert_eq!(query_value(&mut sessions[0], "SELECT COUNT(*) FROM booking"), 1, "{search} at {level}");
 }
 
+/// Autocommit statements lock ranges too. The losers run again, and then find the row.
+fn insert_if_absent_inserts_once(sessions: &mut [Conn]) {
+    const ROOMS: i64 = 20;
+    run(&mut sessions[0], "DELETE FROM booking");
+    let start = &Barrier::new(sessions.len());
+    let insert = "INSERT INTO booking (id, room) SELECT ?, ? FROM DUAL \
+                  WHERE NOT EXISTS (SELECT 1 FROM booking WHERE room = ?)";
+    let book = |writer: i64, session: &mut Conn| -> Vec<_> {
+        let book_room = |room| {
+            start.wait();
+            session.exec_drop(insert, (writer * ROOMS + room, room, room)).err()
+        };
+        (0..ROOMS).filter_map(book_room).collect()
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..)
+            .zip(sessions.iter_mut())
+            .map(|(writer, session)| scope.spawn(move || book(writer, session)))
+            .collect();
+        let errors: Vec<_> =
+            threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect();
+        assert!(errors.is_empty(), "{errors:?}");
+    });
+    assert_eq!(query_value(&mut sessions[0], "SELECT COUNT(*) FROM booking"), ROOMS);
+}
+
 /// Writers that lock different ranges all commit, also beside a large transaction.
 fn disjoint_ranges_do_not_conflict(sessions: &mut [Conn]) {
     for level in ["REPEATABLE READ", "SERIALIZABLE"] {
@@ -121,6 +147,7 @@ fn three_writers_cannot_overbook_a_room() {
         race_for_one_room(&mut sessions, search, "NULL");
     }
     race_for_one_room(&mut sessions, SEARCHES[2], LARGE_NOTE);
+    insert_if_absent_inserts_once(&mut sessions);
     disjoint_ranges_do_not_conflict(&mut sessions);
     let [reader, writer, _] = &mut sessions;
     every_serializable_read_is_validated(reader, writer);

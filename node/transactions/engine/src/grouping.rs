@@ -96,10 +96,10 @@ impl Engine {
 impl EngineTxn {
     /// Implements [`node_store_api::row_store::StoreTxn::allow_commit_groups`].
     pub(super) fn enable_grouping(&mut self) {
-        // The read ranges of different members cannot be merged, and no snapshot contains an inherited value.
+        // A group does not validate the reads of SERIALIZABLE members, and no snapshot contains an inherited value.
         // The lock server releases a lock only after the outcome, so a group would have a single member.
         self.grouping.is_allowed = self.options.single_statement
-            && !self.has_cluster_gap_locks()
+            && !self.validates_all_reads()
             && !self.options.snapshot_isolation
             && !self.options.cluster_row_locks;
     }
@@ -202,8 +202,9 @@ impl EngineTxn {
             return Ok(false);
         };
         // The read check of a parent row follows that row's updates, which a group's read checks cannot do.
+        // The read ranges of different members cannot be merged.
         let bytes = commit_groups::member_bytes(&self.locked, self.write_set.rows(), self.engine.config.mode);
-        let Some(bytes) = bytes.filter(|_| !self.has_parent_rows()) else {
+        let Some(bytes) = bytes.filter(|_| !self.has_parent_rows() && !self.has_read_ranges()) else {
             self.await_groups()?;
             self.engine.groups.update(|all, _| all.rebase(owner, &mut self.locked));
             return Ok(false);

@@ -169,9 +169,7 @@ impl EngineTxn {
 
     /// Returns whether a storage node can reject the transaction without a conflict.
     fn depends_on_unseen_commits(&self) -> bool {
-        self.has_parent_rows()
-            || !self.seals.is_empty()
-            || self.gap_lock_count > 0 && self.has_cluster_gap_locks()
+        self.has_parent_rows() || !self.seals.is_empty() || self.has_read_ranges()
     }
 
     /// Copies the write set, which building a proposal consumes, if a rejection need not be final.

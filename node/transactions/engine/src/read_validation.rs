@@ -11,7 +11,7 @@ use node_core::quorum::ClusterMode;
 use node_core::txn::ReadCheck;
 use node_locks::runtime;
 use node_sql_types::isolation::IsolationLevel;
-use node_store_api::row_store::{Isolation, StoreError};
+use node_store_api::row_store::StoreError;
 
 use super::Engine;
 use super::txn::EngineTxn;
@@ -41,22 +41,20 @@ impl EngineTxn {
             && self.options.requested_isolation == IsolationLevel::Serializable
     }
 
-    /// Returns whether the transaction's gap locks apply to other instances. Below SERIALIZABLE, those of an
-    /// autocommit statement do not, so that such a statement conflicts only on the rows that it finds.
+    /// Returns whether the transaction's gap locks apply to other instances.
     pub(super) fn has_cluster_gap_locks(&self) -> bool {
-        let is_explicit =
-            self.options.isolation == Isolation::RepeatableRead && !self.options.single_statement;
-        self.validates_all_reads() || self.engine.config.mode == ClusterMode::MultiMaster && is_explicit
+        self.engine.config.mode == ClusterMode::MultiMaster && self.uses_gap_locks()
+    }
+
+    /// Returns whether the transaction holds gap locks that its commit must validate.
+    pub(super) fn has_read_ranges(&self) -> bool {
+        self.gap_lock_count > 0 && self.has_cluster_gap_locks()
     }
 
     /// Returns the read checks that carry the transaction's gap locks to the storage nodes.
     pub(super) fn read_ranges(&self) -> Vec<ReadCheck> {
         match &self.owner {
-            Some((owner, _))
-                if self.gap_lock_count > 0
-                    && self.has_cluster_gap_locks()
-                    && self.engine.are_read_ranges_enabled() =>
-            {
+            Some((owner, _)) if self.has_read_ranges() && self.engine.are_read_ranges_enabled() => {
                 self.engine.lock_manager.read_ranges(*owner)
             }
             _ => Vec::new(),

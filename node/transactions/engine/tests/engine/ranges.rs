@@ -44,7 +44,7 @@ fn proposal_has_read_ranges_only_where_they_are_needed_and_enabled() {
     a.engine.begin_purging();
     assert!(a.store.supports_serializable());
     assert!(sends_ranges(|_| {}));
-    assert!(!sends_ranges(|options| options.single_statement = true));
+    assert!(sends_ranges(|options| options.single_statement = true));
     assert!(sends_ranges(|options| {
         options.single_statement = true;
         serializable(options);
@@ -52,7 +52,7 @@ fn proposal_has_read_ranges_only_where_they_are_needed_and_enabled() {
 }
 
 #[test]
-fn remote_insert_dooms_gap_lock_holders_except_autocommit_statements() {
+fn remote_insert_dooms_gap_lock_holders() {
     let (a, b) = pair();
     let (mut explicit, mut autocommit) =
         (lock_gap(&a, |_| {}), lock_gap(&a, |it| it.single_statement = true));
@@ -63,7 +63,7 @@ fn remote_insert_dooms_gap_lock_holders_except_autocommit_statements() {
     b.put(&key(10), "inside");
     assert!(matches!(reader.commit(), Err(StoreError::Conflict { .. })), "COMMIT waits for the insert");
     assert!(matches!(explicit.commit(), Err(StoreError::Conflict { .. })));
-    assert_eq!(autocommit.put(key(2), Bytes::new()), Ok(()));
+    assert!(matches!(autocommit.put(key(2), Bytes::new()), Err(StoreError::Conflict { .. })));
 }
 
 #[test]
