@@ -58,19 +58,20 @@ fn status_total(writers: &mut [Conn], name: &str) -> usize {
     writers.iter_mut().map(read).sum()
 }
 
-fn increments_share_proposals(writers: &mut [Conn], clients: &mut [Conn]) {
+fn increments_share_proposals(writers: &mut [Conn], clients: &mut [Conn], condition: &str) {
+    run(&mut writers[0], "UPDATE t SET n = 0");
     let counters = ["Borealis_commits", "Innodb_log_writes"];
     let (before, conflicts) = (counters.map(|name| status_total(writers, name)), AtomicUsize::new(0));
     let values = race(clients, INCREMENTS, |client, _| {
-        let increment = "UPDATE t SET n = LAST_INSERT_ID(n + 1) WHERE id = 1";
-        run_counting_conflicts(client, increment, &conflicts).expect("the update succeeds");
+        let increment = format!("UPDATE t SET n = LAST_INSERT_ID(n + 1) WHERE {condition}");
+        run_counting_conflicts(client, &increment, &conflicts).expect("the update succeeds");
         client.last_insert_id()
     });
     let [commits, proposals] = [0, 1].map(|index| status_total(writers, counters[index]) - before[index]);
     let (slowest, conflicts) = (values.iter().map(Vec::len).min().unwrap_or(0), conflicts.into_inner());
     let counts =
         format!("{commits} commits, {proposals} proposals, {conflicts} conflicts, slowest {slowest}");
-    println!("{} writers: {counts}", writers.len());
+    println!("{} writers, {condition}: {counts}", writers.len());
     let mut values = values.concat();
     values.sort_unstable();
     assert!(values.into_iter().eq(1..=INCREMENTS as u64), "every client gets its own value");
@@ -127,7 +128,10 @@ fn check_hot_rows(cluster: &PlaygroundFixture, names: &[String]) {
     run(&mut writers[0], TRIGGER);
     let mut clients: Vec<Conn> =
         names.iter().cycle().take(CLIENTS).map(|name| cluster.connect(name)).collect();
-    increments_share_proposals(&mut writers, &mut clients);
+    // The second statement scans the table, so it has a read range.
+    for condition in ["id = 1", "n >= 0"] {
+        increments_share_proposals(&mut writers, &mut clients, condition);
+    }
     results_are_exact(&mut clients);
 }
 

@@ -7,7 +7,8 @@
 //! - Every base in a proposal is a committed version. A group that builds on another group, its *predecessor*,
 //!   is therefore proposed only after the predecessor has committed.
 //! - A transaction that has inherited a value commits in the same group as that value, or after that group.
-//! - A group is not proposed after another commit has changed a key that the group writes or checks.
+//! - A group is not proposed after another commit has changed a key that the group writes or checks, or
+//!   another instance has written into one of its read ranges.
 //!
 //! This module does not block. A call that cannot proceed registers a waker of type `W`. The caller wakes the
 //! results of [`CommitGroups::take_wakeups`], and each woken transaction repeats its call.
@@ -26,9 +27,10 @@ use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::instance::CommitError;
 use crate::invariants::debug_assert_invariant;
 use crate::locked_keys::{self, LockedKey};
-use crate::locks::{KeySpan, LockOwner};
+use crate::locks::{GapLocks, KeySpan, LockOwner};
 use crate::purge;
 use crate::quorum::ClusterMode;
+use crate::read_ranges::{self, ReadRanges};
 use crate::txn::{BULK_BYTES_MIN, CATALOG_PREFIX, ReadCheck, Txn, WRITE_OVERHEAD_BYTES, Write};
 use crate::wire::RowVersion;
 
@@ -94,6 +96,8 @@ struct CommitGroup<W> {
     writes: BTreeMap<Key, Write>,
     /// The read checks of keys that the group does not write.
     checks: BTreeMap<Key, Option<KeyVersion>>,
+    /// The union of the members' read ranges.
+    ranges: GapLocks,
     /// An upper bound of the proposal's encoded size.
     bytes: usize,
     /// The first member proposes the group.
@@ -109,6 +113,12 @@ struct CommitGroup<W> {
 impl<W> CommitGroup<W> {
     fn has_capacity_for(&self, bytes: usize) -> bool {
         self.bytes + bytes <= BULK_BYTES_MIN && self.members.len() < MEMBERS_MAX
+    }
+    fn has_read_range_written_by(&self, txn: &Txn) -> bool {
+        match &txn.bulk {
+            Some(bulk) => bulk.ranges.iter().any(|range| self.ranges.overlaps(&range.first, &range.last)),
+            None => txn.writes.iter().any(|write| self.ranges.overlaps(&write.key, &write.key)),
+        }
     }
     fn writes_within(&self, (start, end): KeySpan<'_>) -> bool {
         self.writes.range::<Key, _>(start..).next().is_some_and(|(key, _)| end.is_none_or(|end| key < end))
@@ -143,21 +153,22 @@ pub struct CommitGroups<W> {
 }
 
 /// Returns the size that a transaction adds to a group, or `None` if the transaction must be proposed alone.
-/// The caller must also exclude transactions with read ranges.
 pub fn member_bytes(
     locked: &KeyMap<LockedKey>,
+    ranges: &[ReadCheck],
     changes: &BTreeMap<Key, Option<Bytes>>,
     mode: ClusterMode,
 ) -> Option<usize> {
     let has_seal = || mode == ClusterMode::MultiMaster && locked.values().any(|locked| locked.sealed);
-    if locked.len() > MEMBER_KEYS_MAX
+    if locked.len() + ranges.len() > MEMBER_KEYS_MAX
         || has_seal()
         || changes.keys().any(|key| key.starts_with(&CATALOG_PREFIX))
         || !changes.iter().any(|(key, value)| locked[key].is_written_by(value.as_ref()))
     {
         return None;
     }
-    let keys: usize = locked.keys().map(|key| key.len() + WRITE_OVERHEAD_BYTES).sum();
+    let bounds = ranges.iter().map(|bound| &bound.key);
+    let keys: usize = locked.keys().chain(bounds).map(|key| key.len() + WRITE_OVERHEAD_BYTES).sum();
     let values: usize = changes.values().flatten().map(Bytes::len).sum();
     Some(keys + values).filter(|bytes| *bytes <= BULK_BYTES_MIN / 2)
 }
@@ -294,10 +305,12 @@ impl<W> CommitGroups<W> {
         &mut self,
         owner: LockOwner,
         locked: &mut KeyMap<LockedKey>,
+        ranges: &[ReadCheck],
         changes: BTreeMap<Key, Option<Bytes>>,
         now: Millis,
     ) -> Vec<Key> {
-        let bytes = member_bytes(locked, &changes, self.mode).expect("the transaction may be a member");
+        let bytes =
+            member_bytes(locked, ranges, &changes, self.mode).expect("the transaction may be a member");
         assert!(self.can_join(owner, bytes), "the transaction cannot join a group yet");
         self.rebase(owner, locked);
         let (writes, checks) = locked_keys::build_write_set(locked, changes, Vec::new(), self.mode);
@@ -317,6 +330,7 @@ impl<W> CommitGroups<W> {
                 group.checks.entry(key).or_insert(base);
             }
         }
+        ReadRanges::of(ranges).spans().for_each(|(start, end)| group.ranges.add((&start, end.as_ref())));
         group.bytes += bytes;
         group.members.push(owner);
         if let GroupState::Gathering(until) = &mut group.state {
@@ -342,6 +356,7 @@ impl<W> CommitGroups<W> {
         let group = CommitGroup {
             writes: BTreeMap::new(),
             checks: BTreeMap::new(),
+            ranges: GapLocks::default(),
             bytes: 0,
             members: Vec::new(),
             state: if gathers { GroupState::Gathering(0) } else { GroupState::Ready },
@@ -411,6 +426,7 @@ impl<W> CommitGroups<W> {
             purge::use_purge_floor_as_base(&mut writes, &mut checks, applied);
             group.writes.values_mut().zip(&writes).for_each(|(kept, write)| kept.base = write.base);
         }
+        checks.extend(read_ranges::encode(group.ranges.iter()));
         let proposal = Proposal { ticket: 0, deps: applied.clone(), writes, checks, bulk: None };
         MemberStep::Propose {
             group: id,
@@ -503,6 +519,14 @@ impl<W> CommitGroups<W> {
         self.turns.on_commit(txn, writer, now, &mut self.wakeups);
         if self.groups.is_empty() || is_injected(InjectedBug::GroupIgnoresCommits) {
             return;
+        }
+        // The members' locks keep this instance's own transactions out of their ranges.
+        let has_phantom = |id: &GroupId| writer.is_some() && self.groups[id].has_read_range_written_by(txn);
+        for id in self.unproposed_groups().filter(has_phantom).collect::<Vec<_>>() {
+            self.fail(
+                id,
+                &CommitError::Conflict("another instance has written into a locked range".to_owned()),
+            );
         }
         let is_written = |key: &Key| match &txn.bulk {
             Some(bulk) => bulk.ranges.iter().any(|range| range.first <= *key && *key <= range.last),

@@ -23,7 +23,8 @@ use foldhash::HashMap;
 use smallvec::SmallVec;
 
 use self::messages::ListedLock;
-use self::ranges::{GapLocks, InsertedKeys};
+pub(crate) use self::ranges::GapLocks;
+use self::ranges::InsertedKeys;
 use crate::ids::{Key, KeyMap};
 use crate::invariants::debug_assert_invariant;
 use crate::txn::KeyRange;

@@ -3,8 +3,9 @@
 //!
 //! A read range needs no message or record format of its own. Its two bounds are read checks on reserved
 //! keys, which sort after all rows. The ranges of a transaction are disjoint, so its sorted bounds alternate
-//! between a start and an end. The read checks of two transactions must therefore never be merged.
+//! between a start and an end. A commit group therefore merges its members' ranges, never their bounds.
 
+use crate::ids::Key;
 use crate::locks::KeySpan;
 use crate::txn::{ReadCheck, Txn};
 
@@ -49,6 +50,12 @@ impl<'a> ReadRanges<'a> {
         }
     }
 
+    /// Returns the start and the end of each range.
+    pub(crate) fn spans(self) -> impl Iterator<Item = (Key, Option<Key>)> {
+        let key = |check: &ReadCheck| Key::copy_from_slice(bound(check));
+        self.bounds.chunks(2).map(move |range| (key(&range[0]), range.get(1).map(key)))
+    }
+
     fn count_bounds_up_to(self, key: &[u8]) -> usize {
         self.bounds.partition_point(|check| bound(check) <= key)
     }
@@ -87,7 +94,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::ids::{BulkPayloadId, Incarnation, Key};
+    use crate::ids::{BulkPayloadId, Incarnation};
     use crate::locks::{LockOwner, LockTable};
     use crate::txn::{BulkPayloadRef, KeyRange, Write};
 

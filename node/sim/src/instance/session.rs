@@ -130,7 +130,7 @@ impl SimInstance {
 
     fn begin_transaction(&mut self, number: usize, script: &TxnScript, context: &mut SimContext) {
         let transactions = &mut context.oracle.history.transactions;
-        let (record, uses_commit_groups) = (transactions.len(), script.uses_commit_groups());
+        let (record, uses_commit_groups) = (transactions.len(), script.autocommit);
         self.sessions[number].txn = Some(OpenTxn { record, uses_commit_groups, ..OpenTxn::default() });
         transactions.push(Transaction {
             client: number as u32,

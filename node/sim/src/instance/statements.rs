@@ -53,7 +53,7 @@ impl ScriptRunner<'_> {
             lock_wait: LOCK_WAIT_TIMEOUT,
             ..TxnOptions::default()
         });
-        if script.uses_commit_groups() {
+        if script.autocommit {
             txn.allow_commit_groups();
         }
         let mut runner =

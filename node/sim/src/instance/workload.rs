@@ -105,12 +105,6 @@ pub(super) struct TxnScript {
     pub(super) autocommit: bool,
 }
 
-impl TxnScript {
-    pub(super) fn uses_commit_groups(&self) -> bool {
-        self.autocommit && !self.ops.iter().any(|op| matches!(op, WorkloadOp::LockRange(..)))
-    }
-}
-
 impl Workload {
     /// Chooses random workload parameters.
     pub(crate) fn new(random: &mut Random) -> Workload {

@@ -202,9 +202,14 @@ impl EngineTxn {
             return Ok(false);
         };
         // The read check of a parent row follows that row's updates, which a group's read checks cannot do.
-        // The read ranges of different members cannot be merged.
-        let bytes = commit_groups::member_bytes(&self.locked, self.write_set.rows(), self.engine.config.mode);
-        let Some(bytes) = bytes.filter(|_| !self.has_parent_rows() && !self.has_read_ranges()) else {
+        let ranges = self.read_ranges();
+        let bytes = commit_groups::member_bytes(
+            &self.locked,
+            &ranges,
+            self.write_set.rows(),
+            self.engine.config.mode,
+        );
+        let Some(bytes) = bytes.filter(|_| !self.has_parent_rows()) else {
             self.await_groups()?;
             self.engine.groups.update(|all, _| all.rebase(owner, &mut self.locked));
             return Ok(false);
@@ -215,7 +220,7 @@ impl EngineTxn {
             // every conflicting commit is therefore still to be reported to the groups.
             let joined = self.engine.groups.update(|all, now| {
                 (!inbox.has_notifications() && all.can_join(owner, bytes))
-                    .then(|| all.join(owner, &mut self.locked, self.write_set.take(), now))
+                    .then(|| all.join(owner, &mut self.locked, &ranges, self.write_set.take(), now))
             });
             match joined {
                 Some(keys) => break keys,

@@ -77,7 +77,7 @@ pub(super) struct TxnNotifications {
     pub(super) suspects: Suspects,
     /// A write into a range that the transaction has gap-locked. This is reported once.
     pub(super) phantom: Option<GapWrite>,
-    /// For a transaction that uses the lock server, the writes into its gap locks, in commit order. They are
+    /// For a transaction that allows updates in its gap locks, the writes into them, in commit order. They are
     /// reported once, and instead of `phantom`.
     pub(super) gap_writes: Vec<GapWrite>,
     /// A snapshot that includes none of the reported commits. The receiver must release it.
@@ -90,7 +90,9 @@ pub(super) struct TxnInbox {
     /// The session's connection id.
     connection: u64,
     isolation: IsolationLevel,
-    uses_lock_server: bool,
+    /// Whether only inserts into the gap locks are phantoms. Such a transaction often waits for another instance's
+    /// update of a row in its range: for the lock server, or as an autocommit statement for its turn.
+    allows_gap_updates: bool,
     /// When the transaction first requested a lock.
     begun: Option<Instant>,
     /// The transaction's weight at its latest lock request, for choosing a deadlock victim.
@@ -219,7 +221,7 @@ impl LockManagerState {
                 let (writer, is_deletion) = (txn.id.writer_slot, write.value.is_none());
                 let write = GapWrite { key: write.key.clone(), writer, is_deletion };
                 inbox.notify(CHANGED, |state| {
-                    if inbox.uses_lock_server && state.gap_writes.len() < GAP_WRITES_MAX {
+                    if inbox.allows_gap_updates && state.gap_writes.len() < GAP_WRITES_MAX {
                         state.gap_writes.push(write);
                     } else {
                         state.phantom.get_or_insert(write);
@@ -287,7 +289,7 @@ impl LockManager {
         let inbox = Arc::new(TxnInbox {
             connection: options.connection,
             isolation: options.requested_isolation,
-            uses_lock_server: options.cluster_row_locks,
+            allows_gap_updates: options.cluster_row_locks || options.single_statement,
             begun: Some(runtime::now()),
             weight: AtomicU64::new(0),
             flags: AtomicU8::new(0),

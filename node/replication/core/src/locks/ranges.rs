@@ -29,11 +29,11 @@ pub struct RecordGap {
 
 /// An owner's gap locks, as disjoint ranges indexed by start key.
 #[derive(Debug, Default)]
-pub(super) struct GapLocks(BTreeMap<Key, Option<Key>>);
+pub(crate) struct GapLocks(BTreeMap<Key, Option<Key>>);
 
 impl GapLocks {
     /// Adds a range, merging it with overlapping and adjacent ones.
-    pub(super) fn add(&mut self, (start, end): KeySpan<'_>) {
+    pub(crate) fn add(&mut self, (start, end): KeySpan<'_>) {
         if end.is_some_and(|end| end <= start) {
             return;
         }
@@ -55,7 +55,7 @@ impl GapLocks {
         self.overlaps(key, key)
     }
     /// Returns whether a range contains any key from `first` up to and including `last`.
-    pub(super) fn overlaps(&self, first: &Key, last: &Key) -> bool {
+    pub(crate) fn overlaps(&self, first: &Key, last: &Key) -> bool {
         let nearest = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&last[..]))).next_back();
         nearest.is_some_and(|(_, end)| end.as_ref().is_none_or(|end| first < end))
     }
@@ -64,7 +64,7 @@ impl GapLocks {
         let nearest = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&start[..]))).next_back();
         nearest.is_some_and(|(_, own)| own.as_ref().is_none_or(|own| end.is_some_and(|end| end <= own)))
     }
-    pub(super) fn iter(&self) -> impl Iterator<Item = KeySpan<'_>> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = KeySpan<'_>> {
         self.0.iter().map(|(start, end)| (start, end.as_ref()))
     }
     pub(super) fn len(&self) -> usize {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node_core::quorum::ClusterMode;
+use node_core::read_ranges::ReadRanges;
 use node_engine::CommitError;
 use node_store_api::row_store::{KeyRange, LockWait, ReadMode, StoreError, StoreTxn};
 
@@ -123,4 +124,28 @@ fn proposed_group_has_no_successor_in_multi_master_mode() {
     assert!(matches!(first.join().expect("no panic"), Err(StoreError::Conflict { .. })));
     assert_eq!(append(&instance, "b", 11).commit(), Ok(()));
     assert_eq!(committed_value(&instance), value("-b"));
+}
+
+#[test]
+fn proposal_of_a_group_has_its_read_ranges() {
+    let instance = FakeVolume::new().instance(ClusterMode::MultiMaster, 0, 1 << 20);
+    instance.engine.begin_purging();
+    instance.put(&key(HOT), "-");
+    let mut blocker = instance.begin();
+    blocker.get(&key(HOT), ReadMode::Update).expect("the row is free");
+    let other = instance.clone();
+    let member = spawn(move || {
+        let mut txn = append(&other, "a", 10);
+        let range = KeyRange { start: key(20), end: Some(key(30)) };
+        assert_eq!(txn.scan(&range, false, 10, ReadMode::Share), Ok(Vec::new()));
+        txn.commit()
+    });
+    wait_until(|| instance.engine.stats().lock_waiters == 1);
+    drop(blocker);
+    assert_eq!(member.join().expect("no panic"), Ok(()));
+    let proposal = instance.link.proposals.lock().pop().expect("the group was proposed");
+    assert_eq!(
+        [19, 20, 29, 30].map(|row| ReadRanges::of(&proposal.checks).contains(&key(row))),
+        [false, true, true, false]
+    );
 }
