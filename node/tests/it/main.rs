@@ -3,6 +3,7 @@
 
 mod accounts;
 mod archive;
+mod auto_increment;
 mod auto_pause;
 mod binary_log;
 mod blue_green;

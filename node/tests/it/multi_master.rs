@@ -6,7 +6,7 @@ use std::time::Duration;
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use crate::harness::{PlaygroundFixture, TestManifest, error_code, poll, query_value, rounds, run};
+use crate::harness::{PlaygroundFixture, TestManifest, error_code, query_value, rounds, run};
 use crate::load::{WriteLoad, assert_no_lost_rows, create_table, median_and_worst};
 
 /// Starts a multi-master cluster with a table that holds one counter.
@@ -225,12 +225,12 @@ fn inserting_children_of_one_parent_does_not_conflict() {
 }
 
 /// Runs statements that are separated by semicolons. Each must succeed.
-fn run_each(connection: &mut Conn, statements: &str) {
+pub(crate) fn run_each(connection: &mut Conn, statements: &str) {
     statements.split("; ").for_each(|statement| run(connection, statement));
 }
 
 /// Returns the result of a query that selects one string.
-fn query_text(connection: &mut Conn, query: &str) -> String {
+pub(crate) fn query_text(connection: &mut Conn, query: &str) -> String {
     connection.query_first(query).expect("the query succeeds").expect("the query returns a row")
 }
 
@@ -258,72 +258,13 @@ fn check_plain_reads_of_a_doomed_transaction(a: &mut Conn, b: &mut Conn) {
 }
 
 /// Runs `body` with each connection and its position, all at the same time.
-fn run_concurrently(writers: &mut [Conn], body: impl Fn(usize, &mut Conn) + Sync) {
+pub(crate) fn run_concurrently(writers: &mut [Conn], body: impl Fn(usize, &mut Conn) + Sync) {
     std::thread::scope(|scope| {
         for (number, writer) in writers.iter_mut().enumerate() {
             let body = &body;
             scope.spawn(move || body(number, writer));
         }
     });
-}
-
-fn check_consecutive_ids(cluster: &PlaygroundFixture, writers: &mut [Conn; 3]) {
-    let [a, b, _] = writers;
-    run(a, "CREATE TABLE item (id INT AUTO_INCREMENT PRIMARY KEY, n INT)");
-    run(a, "CREATE TABLE event (id INT AUTO_INCREMENT, n INT, PRIMARY KEY (id, n))");
-    run(b, "INSERT INTO item (n) VALUES (0), (0)");
-    assert_eq!(query_text(b, "SELECT GROUP_CONCAT(id) FROM item"), "2,18");
-    assert_eq!(
-        query_text(b, "SELECT CONCAT(@@auto_increment_increment, ' ', @@auto_increment_offset)"),
-        "16 2"
-    );
-
-    // A reserved range contains a value that another writer has generated but not committed.
-    let twenty_rows = vec!["(2)"; 20].join(", ");
-    run(a, "SET auto_increment_increment = 1");
-    for table in ["item", "event"] {
-        run_each(b, &format!("BEGIN; INSERT INTO {table} (n) VALUES (1)"));
-        run(a, &format!("INSERT INTO {table} (n) VALUES {twenty_rows}"));
-        assert_eq!(error_code(&b.query_drop("COMMIT")), Some(1213), "{table}");
-    }
-    // The other writer commits such a value while an upsert is waiting. The upsert must not overwrite the row.
-    run_each(a, "CREATE TABLE gate (id INT PRIMARY KEY); INSERT INTO gate VALUES (1)");
-    run(a, "CREATE FUNCTION pass_gate() RETURNS INT RETURN (SELECT id FROM gate FOR UPDATE)");
-    run(a, "TRUNCATE item");
-    run_each(b, "BEGIN; INSERT INTO item (n) VALUES (7)");
-    let mut gate = cluster.connect("it-0");
-    run_each(&mut gate, "BEGIN; SELECT * FROM gate FOR UPDATE");
-    std::thread::scope(|scope| {
-        scope
-            .spawn(|| run(a, "INSERT INTO item (n) VALUES (1), (pass_gate()) ON DUPLICATE KEY UPDATE n = 0"));
-        let waits = "SELECT COUNT(*) FROM performance_schema.data_lock_waits";
-        let waiting = poll(Duration::from_secs(20), || (query_value(&mut gate, waits) > 0).then_some(()));
-        run(b, "COMMIT");
-        run(&mut gate, "COMMIT");
-        assert!(waiting.is_some(), "the upsert waits after it has reserved its IDs");
-    });
-    assert_eq!(query_text(a, "SELECT GROUP_CONCAT(n ORDER BY id) FROM item"), "7,1,1");
-
-    run(a, "TRUNCATE item");
-    run_concurrently(writers, |number, writer| {
-        run(writer, "SET auto_increment_increment = 1");
-        for round in 0..rounds(15, 200) {
-            let n = number * 1_000 + round;
-            run_each(writer, &format!("BEGIN; INSERT INTO item (n) VALUES ({n}), ({n}), ({n}); COMMIT"));
-            let offsets =
-                format!("SELECT GROUP_CONCAT(id - LAST_INSERT_ID() ORDER BY id) FROM item WHERE n = {n}");
-            assert_eq!(query_text(writer, &offsets), "0,1,2");
-        }
-    });
-    let [a, b, _] = writers;
-    let largest = query_value(a, "SELECT MAX(id) FROM item");
-    run_each(a, "BEGIN; INSERT INTO item (n) VALUES (1), (1)");
-    run_each(b, "SET auto_increment_increment = DEFAULT; INSERT INTO item (n) VALUES (2)");
-    run(a, "COMMIT");
-    assert!(
-        query_value(b, "SELECT LAST_INSERT_ID()") > largest + 2,
-        "the default step skips a reserved range"
-    );
 }
 
 fn check_children_beside_parent_updates(writers: &mut [Conn; 3]) {
@@ -392,7 +333,6 @@ fn assumptions_of_single_server_applications_hold_on_several_writers() {
     // Until then, proposals have no parent checks (RFC 9).
     cluster.wait_until_purging();
     check_large_insert_beside_parent_updates(&mut writers);
-    check_consecutive_ids(&cluster, &mut writers);
 }
 
 /// Kills and restarts an instance while all are under load. Returns each survivor's longest gap between

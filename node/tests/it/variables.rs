@@ -586,13 +586,10 @@ fn parameters_without_effect_are_reported() {
     assert!(log.contains(warning), "{log}");
 
     let mut session = cluster.connect("it-0");
-    assert_eq!(
-        result(&mut session, "SET auto_increment_increment = 5; SHOW WARNINGS").get(..12),
-        Some("Warning,1235")
-    );
+    assert_eq!(error_code(&session.query_drop("SET auto_increment_increment = 5")), Some(1235));
     let in_force =
         "SELECT @@lower_case_table_names, @@log_bin, @@auto_increment_increment, @@max_connections";
-    assert_eq!(result(&mut session, in_force), "0,0,16,50");
+    assert_eq!(result(&mut session, in_force), "0,0,1,50");
     let digests = "SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest";
     assert_eq!(query_value(&mut session, digests), 0, "performance_schema is off");
 }

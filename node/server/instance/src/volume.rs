@@ -14,6 +14,7 @@ mod direct_links;
 mod driver;
 mod faults;
 mod group_commit;
+mod id_announcements;
 mod links;
 mod quorum_loss_logger;
 mod write_trace;
@@ -28,13 +29,14 @@ use node_core::coordinator::Proposal;
 use node_core::ids::{StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::instance::{ReplyHandleTypes, SessionRequest};
 use node_core::txn::{BULK_BYTES_MIN, BulkPayload, estimated_encoded_size};
-use node_core::wire::{BlockRequest, RowBlock};
+use node_core::wire::{BlockRequest, ReservedIds, RowBlock};
 use node_engine::{CommitError, KILL_POLL, Volume};
-use node_store_api::row_store::StoreError;
+use node_store_api::row_store::{StoreError, WriterIds};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::simulated_delays::{SharedSimulatedDelays, SimulatedDelays};
 use crate::stats::LatencyHistogram;
+use id_announcements::IdAnnouncements;
 use write_trace::WriteTraceRegistry;
 
 pub(crate) use faults::DiskFaults;
@@ -82,6 +84,7 @@ impl ReplyHandleTypes for SessionChannels {
 struct VolumeSharedState {
     counters: VolumeCounters,
     traces: WriteTraceRegistry,
+    id_announcements: IdAnnouncements,
     started: Instant,
     /// The time until which the instance may serve reads, in milliseconds since `started`.
     reads_until: AtomicU64,
@@ -250,6 +253,9 @@ impl Volume for VolumeHandle {
         counters.committed.fetch_add(count, Ordering::Relaxed);
         counters.merged.fetch_add(count, Ordering::Relaxed);
         counters.commit_latency.record(latency, count);
+    }
+    fn announce_reserved_ids(&self, reserved: ReservedIds) -> Vec<WriterIds> {
+        self.shared.id_announcements.announce(reserved)
     }
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         let has_lease = || self.shared.is_before_deadline(&self.shared.read_lease_until);

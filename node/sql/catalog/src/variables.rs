@@ -79,7 +79,7 @@ pub struct InstanceInfo {
     pub numeric_server_id: u32,
     /// Whether the cluster is in multi-master mode, where reads are linearizable by default.
     pub multi_master: bool,
-    /// `(auto_increment_increment, auto_increment_offset)`.
+    /// The step and the offset of the AUTO_INCREMENT values that no other writer generates.
     pub auto_increment: (u64, u64),
     /// The size of the instance's row cache, which `innodb_buffer_pool_size` shows and sets.
     pub cache_size: Option<Arc<AtomicUsize>>,
@@ -100,6 +100,10 @@ pub struct GlobalVariables {
     cache_size: Arc<AtomicUsize>,
     /// Whether `@@borealis_row_locks` is CLUSTER in multi-master mode, cached because every transaction reads it.
     cluster_row_locks: AtomicBool,
+    /// The step of the series of AUTO_INCREMENT values that belongs to this instance.
+    interleaved_step: u64,
+    /// Whether a parameter or SET GLOBAL has chosen `@@auto_increment_increment`.
+    is_step_assigned: AtomicBool,
     /// The query log settings, cached because every statement reads them.
     pub logging: QueryLogSettings,
     multi_master: bool,
@@ -133,7 +137,6 @@ impl GlobalVariables {
             ("aurora_server_id", info.server_id.as_str().into()),
             ("hostname", hostname.as_str().into()),
             ("server_id", i64::from(info.numeric_server_id).into()),
-            ("auto_increment_increment", positive(info.auto_increment.0)),
             ("auto_increment_offset", positive(info.auto_increment.1)),
         ]);
         if let Some(size) = &info.cache_size {
@@ -150,6 +153,8 @@ impl GlobalVariables {
             transaction_limit: TransactionSizeLimit::default(),
             cache_size: info.cache_size.clone().unwrap_or_default(),
             cluster_row_locks: AtomicBool::new(false),
+            interleaved_step: info.auto_increment.0,
+            is_step_assigned: AtomicBool::new(false),
             logging: QueryLogSettings::default(),
             multi_master: info.multi_master,
             instance_number: info.numeric_server_id,
@@ -182,7 +187,11 @@ impl GlobalVariables {
         let own = self.instance_defaults.get(variable.name).cloned();
         own.map_or_else(|| validate_value(variable, &self.default_text(variable).into()), Ok)
     }
-    fn put_with_linked_variable(&self, name: &'static str, value: Value) {
+    /// Assigns a variable and the one that follows it. `is_default` says that the user has chosen no value.
+    fn assign(&self, name: &'static str, value: Value, is_default: bool) {
+        if name == "auto_increment_increment" {
+            self.is_step_assigned.store(!is_default, Ordering::Relaxed);
+        }
         let linked = linked_variable_assignment(name, &value);
         [(name, value)].into_iter().chain(linked).for_each(|(name, value)| self.put(name, value));
     }
@@ -397,6 +406,11 @@ impl SessionVariables {
     pub fn is_write_forwarding_enabled(&self) -> bool {
         !self.globals.multi_master && !self.value("aurora_replica_read_consistency").text().is_empty()
     }
+    /// Returns whether a user has set `@@auto_increment_increment`, even if to its default value.
+    pub fn is_auto_increment_step_assigned(&self) -> bool {
+        self.overrides.contains_key("auto_increment_increment")
+            || self.globals.is_step_assigned.load(Ordering::Relaxed)
+    }
     /// Returns the time set with `SET timestamp`, in microseconds.
     pub fn fixed_time(&self) -> Option<i64> {
         self.fixed_time
@@ -447,11 +461,12 @@ impl SessionVariables {
         to: AssignedValue,
     ) -> SqlResult<Option<SqlError>> {
         let variable = self.globals.definition(name)?;
+        let is_default = to == AssignedValue::Default;
         let (value, warning) = self.resolve_assignment(scope, variable, to)?;
         self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
         match value {
             Some(value) if scope == VariableScope::Global => {
-                self.globals.put_with_linked_variable(variable.name, value)
+                self.globals.assign(variable.name, value, is_default)
             }
             Some(value) => {
                 let linked = linked_variable_assignment(variable.name, &value);
@@ -528,11 +543,7 @@ impl SessionVariables {
             (AssignedValue::Default, VariableScope::Global) => self.globals.default_value(variable)?,
             (AssignedValue::Default, VariableScope::Session) => return Ok((None, None)),
         };
-        let current = match scope {
-            VariableScope::Global => self.globals.value(variable.name),
-            VariableScope::Session => self.value(variable.name),
-        };
-        if let Some(ineffective) = self.globals.find_ineffective_setting(variable, &value, current)? {
+        if let Some(ineffective) = self.globals.find_ineffective_setting(variable, &value)? {
             if let Some(refusal) = ineffective.refusal {
                 return Err(refusal);
             }

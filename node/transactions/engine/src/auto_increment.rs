@@ -1,10 +1,16 @@
 //! In-memory AUTO_INCREMENT counters.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use node_core::wire::{ReservedIds, UsedIds};
 use node_locks::Mutex;
 use node_store_api::row_store::StoreError;
+
+use super::Engine;
+
+/// The number of allocations that a multi-master counter remembers separately.
+const ALLOCATIONS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 struct AutoIncrementCounter {
@@ -15,6 +21,32 @@ struct AutoIncrementCounter {
     /// How many times the table's AUTO_INCREMENT numbering had been reset when this counter was created.
     /// `None` while only prepared (XA) transactions have set the counter.
     renumber_count: Option<u64>,
+    /// The first and last values of the allocations that no reservation protects, in ascending order. The oldest
+    /// entry also covers all earlier ones.
+    allocations: VecDeque<(u64, u64)>,
+}
+
+impl AutoIncrementCounter {
+    fn record_allocation(&mut self, first: u64, last: u64) {
+        if let Some((_, end)) = self.allocations.back_mut().filter(|(_, end)| first <= *end) {
+            *end = last.max(*end);
+            return;
+        }
+        if self.allocations.len() == ALLOCATIONS_MAX
+            && let Some((oldest, _)) = self.allocations.pop_front()
+        {
+            self.allocations[0].0 = oldest;
+        }
+        self.allocations.push_back((first, last));
+    }
+}
+
+impl Engine {
+    /// Generates only values above another writer's reservation from now on, and reports the values that it is too
+    /// late to skip. Returns `None` unless this instance is a writer.
+    pub fn skip_reserved_ids(&self, reserved: ReservedIds) -> Option<UsedIds> {
+        self.is_writer().then(|| self.auto_increment.skip_reserved(reserved))
+    }
 }
 
 /// The AUTO_INCREMENT counters of all tables.
@@ -52,7 +84,31 @@ impl AutoIncrementCounters {
         }
         let first = self.next_after(sequence.last);
         sequence.last = first.saturating_add(count.saturating_sub(1).saturating_mul(self.increment));
+        if self.increment > 1 {
+            let last = sequence.last;
+            sequence.record_allocation(first, last);
+        }
         Ok(first)
+    }
+
+    fn skip_reserved(&self, reserved: ReservedIds) -> UsedIds {
+        self.reset_if_renumbered(reserved.table, reserved.reset_count);
+        let table = self.counter_for_table(reserved.table);
+        let mut sequence = table.lock();
+        let within = sequence.allocations.iter().rfind(|(first, _)| *first <= reserved.last);
+        let last_within = within.map_or(0, |(_, last)| reserved.last.min(*last));
+        sequence.last = sequence.last.max(reserved.last);
+        UsedIds { last_within, last: sequence.last }
+    }
+
+    /// Ensures that future values, and the reservations of other writers, avoid a value that a statement has chosen.
+    pub(super) fn note_explicit(&self, table: u32, value: u64) {
+        let table = self.counter_for_table(table);
+        let mut sequence = table.lock();
+        if self.increment > 1 && value > sequence.last {
+            sequence.record_allocation(value, value);
+        }
+        sequence.last = sequence.last.max(value);
     }
 
     /// Reserves `count` values with a step of 1, all above `used`, and returns the first.
@@ -128,6 +184,35 @@ impl AutoIncrementCounters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn skip(counters: &AutoIncrementCounters, reset_count: u64, last: u64) -> (u64, u64) {
+        let used = counters.skip_reserved(ReservedIds { table: 1, reset_count, last });
+        (used.last_within, used.last)
+    }
+
+    #[test]
+    fn reservation_of_another_writer_is_skipped_and_learns_of_earlier_values() {
+        let counters = AutoIncrementCounters::new(16, 2);
+        let generate = || counters.reserve(1, 1, &mut || Ok(0));
+        assert_eq!(skip(&counters, 0, 10), (0, 10));
+        assert_eq!((generate(), generate()), (Ok(18), Ok(34)));
+        assert_eq!(skip(&counters, 0, 30), (18, 34));
+        counters.note_explicit(1, 40);
+        assert_eq!(skip(&counters, 0, 100), (40, 100));
+        assert_eq!(generate(), Ok(114));
+        assert_eq!(skip(&counters, 1, 3), (0, 3), "the numbering has been reset");
+    }
+
+    #[test]
+    fn old_allocations_are_overstated_but_never_forgotten() {
+        let counters = AutoIncrementCounters::new(16, 1);
+        let values: Vec<u64> =
+            (0..200).map(|_| counters.reserve(1, 1, &mut || Ok(0)).expect("a value")).collect();
+        for value in &values {
+            assert!((*value..=value + 5).contains(&skip(&counters, 0, value + 5).0), "{value}");
+        }
+        assert_eq!(skip(&counters, 0, values[190] + 5).0, values[190]);
+    }
 
     #[test]
     fn values_follow_the_largest_one_in_use() {

@@ -6,10 +6,11 @@ use std::sync::atomic::AtomicBool;
 use bytes::Bytes;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::quorum::ClusterMode;
+use node_core::wire::ReservedIds;
 use node_store_api::changes::ChangeTracker;
 use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
-    WriteConflict,
+    WriteConflict, WriterIds,
 };
 
 use super::Engine;
@@ -103,8 +104,12 @@ impl RowStore for EngineStore {
         self.engine.auto_increment.reserve_consecutive(table, count, used)
     }
 
+    fn announce_reserved_ids(&self, reserved: ReservedIds) -> Vec<WriterIds> {
+        self.volume.announce_reserved_ids(reserved)
+    }
+
     fn advance_auto_increment(&self, table: u32, value: u64) {
-        self.engine.auto_increment.advance_to(table, value);
+        self.engine.auto_increment.note_explicit(table, value);
     }
 
     fn reset_auto_increment_if_altered(&self, table: u32, renumbered: Option<u64>) {

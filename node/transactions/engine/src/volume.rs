@@ -8,8 +8,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use node_core::ids::TxnId;
-use node_core::wire::{BlockRequest, RowBlock};
-use node_store_api::row_store::StoreError;
+use node_core::wire::{BlockRequest, ReservedIds, RowBlock};
+use node_store_api::row_store::{StoreError, WriterIds};
 
 pub use node_core::coordinator::Proposal;
 pub use node_core::instance::CommitError;
@@ -26,6 +26,10 @@ pub trait Volume: Send + Sync + 'static {
     fn supports_parent_checks(&self) -> bool;
     /// Adds to the statistics that a committed proposal, which took `latency`, carried `count` more transactions.
     fn count_merged_commits(&self, _count: usize, _latency: Duration) {}
+    /// Calls `Engine::skip_reserved_ids` on the other instances, and returns the results that arrive in time.
+    fn announce_reserved_ids(&self, _reserved: ReservedIds) -> Vec<WriterIds> {
+        Vec::new()
+    }
     /// Returns once the engine has applied every commit acknowledged anywhere before this call, or `killed` is set.
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError>;
     /// Returns once the engine has applied every transaction that was committed before this call,

@@ -10,6 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use node_binlog::{Change, Origin};
+use node_core::ids::{Incarnation, WriterSlot};
+use node_core::wire::{ReservedIds, UsedIds};
 use node_error_codes::{
     ER_CAPACITY_EXCEEDED, ER_RECORD_FILE_FULL, ER_TOO_BIG_ROWSIZE, ER_TOO_LONG_KEY, ER_TRANS_CACHE_FULL,
 };
@@ -138,6 +140,14 @@ pub struct WriteConflict {
     pub key: Key,
     /// The ordinal of the other instance, if it is known.
     pub winner: Option<u16>,
+}
+
+/// Another writer's response to a reservation of AUTO_INCREMENT values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WriterIds {
+    pub instance: Incarnation,
+    pub writer_slot: WriterSlot,
+    pub used: UsedIds,
 }
 
 /// Added to a table ID to select its hidden row number counter instead of its AUTO_INCREMENT counter.
@@ -409,6 +419,10 @@ pub trait RowStore: Send + Sync + 'static {
     /// Takes `count` values with a step of 1 from this instance's counter, all above `used`, and returns the
     /// first. In multi-master mode, the caller must keep the other writers from generating these values.
     fn reserve_consecutive_auto_increment(&self, table: u32, count: u64, used: u64) -> u64;
+    /// Makes the other writers generate only values above a reservation, and returns the reports of those that answer.
+    fn announce_reserved_ids(&self, _reserved: ReservedIds) -> Vec<WriterIds> {
+        Vec::new()
+    }
     /// Ensures that future AUTO_INCREMENT values are above an explicitly inserted `value`.
     fn advance_auto_increment(&self, table: u32, value: u64);
     /// Discards a table's AUTO_INCREMENT counter if the `auto_increment_resets` of its definition have changed.

@@ -165,6 +165,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 self.on_relay_request(from, txn, committed, out);
             }
             InstanceMessage::Votes(votes) => self.on_relayed_votes(votes, out),
+            // The SQL threads exchange these.
+            InstanceMessage::SkipIds { .. } | InstanceMessage::SkippedIds { .. } => {}
             // Apart from a relay, an instance speaks only for its own writer slot.
             InstanceMessage::Hello { .. }
             | InstanceMessage::Committed(_)

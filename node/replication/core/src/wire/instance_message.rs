@@ -84,6 +84,26 @@ pub struct RelayedVotes {
 }
 wire_struct!(RelayedVotes { txn, generations, replies } since 8 { distributed_to });
 
+/// AUTO_INCREMENT values that the sender has reserved for one statement (RFC 32).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReservedIds {
+    pub table: u32,
+    /// How many times the table's numbering has been reset.
+    pub reset_count: u64,
+    pub last: u64,
+}
+wire_struct!(ReservedIds { table, reset_count, last });
+
+/// What a writer has done with a table's AUTO_INCREMENT values before it learnt of [`ReservedIds`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct UsedIds {
+    /// The writer has given out no value above this one, up to the end of the reservation.
+    pub last_within: u64,
+    /// The writer's counter.
+    pub last: u64,
+}
+wire_struct!(UsedIds { last_within, last });
+
 /// A message from one instance to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InstanceMessage {
@@ -109,6 +129,10 @@ pub enum InstanceMessage {
     RelayedCommit(SharedTxn),
     /// These instances have applied a commit of the receiver that the sender has distributed.
     AppliedBy { txn: TxnId, readers: Vec<Incarnation> },
+    /// Asks the receiver to generate only values above the reservation from now on.
+    SkipIds { request: u64, reserved: ReservedIds },
+    /// The response to `SkipIds`. An instance that is not a writer reports nothing.
+    SkippedIds { request: u64, used: Option<UsedIds> },
 }
 wire_enum!(InstanceMessage {
     // The tags differ from those of `Request` and `Reply`, so a connection to the wrong port fails at once.
@@ -122,6 +146,8 @@ wire_enum!(InstanceMessage {
     108 => Votes(votes),
     109 => RelayedCommit(txn) since 8,
     110 => AppliedBy { txn, readers } since 8,
+    111 => SkipIds { request, reserved } since 10,
+    112 => SkippedIds { request, used } since 10,
 });
 
 #[cfg(test)]
@@ -153,6 +179,11 @@ mod tests {
             InstanceMessage::Votes(RelayedVotes { txn: txn(1, 2), replies, ..RelayedVotes::default() }),
             InstanceMessage::RelayedCommit(Arc::default()),
             InstanceMessage::AppliedBy { txn: txn(1, 2), readers: vec![Incarnation(7)] },
+            InstanceMessage::SkipIds {
+                request: 3,
+                reserved: ReservedIds { table: 9, reset_count: 1, last: 300 },
+            },
+            InstanceMessage::SkippedIds { request: 3, used: Some(UsedIds { last_within: 17, last: 305 }) },
         ];
         messages.iter().for_each(assert_round_trip);
     }

@@ -24,7 +24,7 @@ use crate::txn::SharedTxn;
 ///
 /// Two things are the same in all versions, so that incompatible builds can report the mismatch: a frame
 /// starts with its version, and [`Reply::Refused`] is the byte 2 followed by a string.
-pub const WIRE_VERSION: u8 = 9;
+pub const WIRE_VERSION: u8 = 10;
 /// The oldest supported wire version. It must include the previous release's, because upgrades replace one
 /// node at a time.
 pub const WIRE_OLDEST: u8 = 4;

@@ -19,7 +19,9 @@ pub use block_rows::{BlockRows, BlockRowsBuilder};
 pub(crate) use block_rows::{ChunkBuilder, ChunkRow, ChunkRows, RowChunk};
 pub use codec::{CachedEncoding, DecodeError, Wire, WireReader, WireWriter, read_write_header};
 pub(crate) use codec::{wire_enum, wire_struct};
-pub use instance_message::{InstanceAddress, InstanceMessage, RelayedVotes, WriterSlotSet};
+pub use instance_message::{
+    InstanceAddress, InstanceMessage, RelayedVotes, ReservedIds, UsedIds, WriterSlotSet,
+};
 pub use message::*;
 pub(crate) use packed_rows::JoinedBytes;
 pub use packed_rows::decode_live_version;

@@ -12,7 +12,7 @@ use super::direct_links::DirectConnectionEvent;
 
 /// Messages to an instance are dropped while this much waits to be sent to it. The instance is then frozen or
 /// unreachable, and gets the commits from the storage nodes later.
-const UNSENT_BYTES_MAX: usize = 8 << 20;
+pub(super) const UNSENT_BYTES_MAX: usize = 8 << 20;
 
 struct DirectConnection {
     number: u64,

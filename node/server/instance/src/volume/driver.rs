@@ -33,6 +33,7 @@ use super::direct_connections::DirectConnections;
 use super::direct_links::{DirectConnectionEvent, DirectLinkTasks};
 use super::faults::{DiskFaults, ReplicaFaults};
 use super::group_commit::GroupCommit;
+use super::id_announcements::IdAnnouncements;
 use super::links::{EVENTS_MAX, StorageLinkConfig, StorageLinkEvent, maintain_link};
 use super::quorum_loss_logger::QuorumLossLogger;
 use super::write_trace::{WriteTraceRegistry, WriteTracer};
@@ -102,6 +103,7 @@ pub fn start(
     let shared = Arc::new(VolumeSharedState {
         counters: VolumeCounters::default(),
         traces: WriteTraceRegistry::default(),
+        id_announcements: IdAnnouncements::default(),
         started: Instant::now(),
         reads_until: AtomicU64::new(u64::MAX),
         read_lease_until: AtomicU64::new(0),
@@ -309,6 +311,7 @@ impl VolumeDriver {
             RoundSharing::UnderLoad
         });
         while let Some(event) = first.take().or_else(|| self.direct_events.try_recv().ok()) {
+            self.shared.id_announcements.on_event(&event, &self.engine);
             // Direct commits would bypass a simulated disk fault. When their messages are dropped, the other
             // instances fall back to the path through the storage nodes.
             if !has_disk_fault || !matches!(event, DirectConnectionEvent::Messages { .. }) {

@@ -67,12 +67,11 @@ impl IneffectiveSetting {
 
 impl GlobalVariables {
     /// Returns why assigning `value` to the variable has no effect, or `None` if it takes effect. The value
-    /// must already have passed [`validate_value`]. `current` is the value that it would replace.
+    /// must already have passed [`validate_value`].
     pub(super) fn find_ineffective_setting(
         &self,
         variable: &VariableDef,
         value: &Value,
-        current: Value,
     ) -> SqlResult<Option<IneffectiveSetting>> {
         let name = variable.name;
         let effective = match variable.effect {
@@ -121,12 +120,9 @@ impl GlobalVariables {
                 ("authentication_policy", _) => AuthenticationPolicy::parse(&value.text())
                     .filter(|policy| policy.requires_more_factors)
                     .map(|_| reverted("accounts have only one factor").refused_with(unsupported(""))),
-                ("auto_increment_increment", true) if value.text() != "1" => {
-                    Some(IneffectiveSetting::reverted(
-                        variable,
-                        "in multi-master mode the step must be 1 or 16",
-                        current,
-                    ))
+                ("auto_increment_increment", true) if value.text() != self.interleaved_step.to_string() => {
+                    let reason = "in multi-master mode the step must be 1 or 16";
+                    Some(reverted(reason).refused_with(unsupported(" in multi-master mode: use 1 or 16")))
                 }
                 ("auto_increment_offset", true) => {
                     Some(reverted("in multi-master mode each instance has its own series of ids"))
@@ -185,6 +181,7 @@ impl GlobalVariables {
             self.ineffective_parameters.write().insert(name.to_owned(), message);
             return Ok(());
         }
+        let is_removed = value.is_none();
         let default = self.default_value(variable)?;
         let parsed = value.map_or_else(|| Ok(default.clone()), |text| parse_parameter(name, variable, text));
         // Server options have more forms than variables.
@@ -204,8 +201,9 @@ impl GlobalVariables {
                     IneffectiveSetting::stored(variable, "it reports the state of the instance", &value)
                 })
             }
-            _ => self.find_ineffective_setting(variable, &value, default)?,
+            _ => self.find_ineffective_setting(variable, &value)?,
         };
+        let is_default = is_removed || no_effect.is_some();
         let mut reported = self.ineffective_parameters.write();
         let value = match no_effect {
             Some(IneffectiveSetting { stored, message, .. }) => {
@@ -218,7 +216,7 @@ impl GlobalVariables {
             }
         };
         if variable.effect != VariableAssignmentEffect::InstanceState {
-            self.put_with_linked_variable(variable.name, value);
+            self.assign(variable.name, value, is_default);
         }
         Ok(())
     }

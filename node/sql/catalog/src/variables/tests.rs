@@ -223,29 +223,37 @@ fn default_time_zone_is_a_parameter_but_not_a_variable() {
 }
 
 #[test]
-fn multi_master_ignores_auto_increment_changes_and_accepts_serializable() {
+fn multi_master_has_two_auto_increment_steps_and_accepts_serializable() {
     let parameters = [("auto_increment_offset", "1"), ("transaction_isolation", "SERIALIZABLE")];
     let globals = started_with(true, &parameters);
     assert_eq!(globals.ineffective_parameters().len(), 1);
     let mut session = SessionVariables::new(&globals);
-    let mut set = |scope, to| session.set(scope, "auto_increment_increment", to).expect("accepted").is_some();
-    assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(16))));
-    assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(1))));
-    assert!(set(VariableScope::Session, AssignedValue::Value(Value::Int(5))));
-    assert!(!set(VariableScope::Global, AssignedValue::Default));
-    // The step without effect has left the session's own step in force.
-    for (session, step) in [(SessionVariables::new(&globals), 16), (session, 1)] {
-        assert_eq!(
-            (session.auto_increment(), session.isolation()),
-            ((step, 3), IsolationLevel::Serializable)
-        );
-    }
-    globals.set_parameter("auto_increment_increment", Some("1")).expect("accepted");
-    let mut session = SessionVariables::new(&globals);
+    assert_eq!((session.auto_increment(), session.isolation()), ((1, 3), IsolationLevel::Serializable));
+    assert!(!session.is_auto_increment_step_assigned());
+    let step = |value| AssignedValue::Value(Value::Int(value));
     for scope in [VariableScope::Session, VariableScope::Global] {
-        let warning = session.set(scope, "auto_increment_increment", AssignedValue::Value(Value::Int(3)));
-        assert!(warning.expect("accepted").is_some_and(|it| it.message.ends_with("in force is '1'")));
-        assert_eq!((session.auto_increment().0, SessionVariables::new(&globals).auto_increment().0), (1, 1));
+        let mut set = |to| {
+            let result = session.set(scope, "auto_increment_increment", to).map_err(|error| error.code);
+            let affected =
+                if scope == VariableScope::Global { &SessionVariables::new(&globals) } else { &session };
+            result.map(|warning| {
+                (warning, affected.auto_increment().0, affected.is_auto_increment_step_assigned())
+            })
+        };
+        assert_eq!(set(step(16)), Ok((None, 16, true)));
+        assert_eq!(set(step(5)), Err(1235));
+        assert_eq!(set(step(1)), Ok((None, 1, true)));
+        assert_eq!(set(AssignedValue::Default), Ok((None, 1, false)));
+    }
+    for (parameter, step, is_assigned) in
+        [(Some("16"), 16, true), (Some("5"), 1, false), (Some("1"), 1, true), (None, 1, false)]
+    {
+        globals.set_parameter("auto_increment_increment", parameter).expect("accepted");
+        let session = SessionVariables::new(&globals);
+        assert_eq!(
+            (session.auto_increment().0, session.is_auto_increment_step_assigned()),
+            (step, is_assigned)
+        );
     }
 }
 

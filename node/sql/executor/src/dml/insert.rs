@@ -334,7 +334,9 @@ impl DmlExecutor<'_> {
             let at_least = state.explicit;
             let mut last_used =
                 || writer.largest_auto_increment(ordinal).map(|largest| largest.max(at_least));
-            (state.next, state.step) = self.reserve_auto_increment(table, count, &mut last_used)?;
+            let is_only_row = count == 1 && row == 1;
+            (state.next, state.step) =
+                self.reserve_auto_increment(table, count, is_only_row, &mut last_used)?;
             state.reserved = count;
         }
         // As in MySQL, once the counter reaches the maximum of the column's type, that value is generated
@@ -355,18 +357,20 @@ impl DmlExecutor<'_> {
             .map_err(|_| auto_increment_exhausted_error())
     }
 
-    /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next.
+    /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next. `is_only_row` says
+    /// that the statement is not known to need any other value.
     fn reserve_auto_increment(
         &self,
         table: &TableDef,
         count: u64,
+        is_only_row: bool,
         last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
     ) -> SqlResult<(u64, u64)> {
         let session = &self.engine.context.session;
         // In multi-master mode, the step is either 1 or the row store's step.
         let (store_step, _) = self.store.auto_increment_step();
         if store_step > 1 {
-            if self.should_reserve_consecutive_ids(count)? {
+            if self.should_reserve_consecutive_ids(is_only_row) {
                 return Ok((self.reserve_consecutive_ids(table, count, last_used)?, 1));
             }
             self.conflict_with_id_reservations(table)?;

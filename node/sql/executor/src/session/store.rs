@@ -14,12 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bytes::Bytes;
+use node_core::wire::ReservedIds;
 use node_locks::Mutex;
 use node_sql_types::error::SqlResult;
 use node_store_api::changes::ChangeTracker;
 use node_store_api::keys::{index_range, table_range};
 use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, Key, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
+    WriterIds,
 };
 use node_tables::catalog_rows::{
     CatalogRowOwner, KeysPendingDeletion, catalog_row_owner, decode, pending_deletions_range,
@@ -162,6 +164,9 @@ impl RowStore for SessionStore {
         let first = used.saturating_add(1).max(*next);
         *next = first.saturating_add(count);
         first
+    }
+    fn announce_reserved_ids(&self, reserved: ReservedIds) -> Vec<WriterIds> {
+        self.volume.announce_reserved_ids(reserved)
     }
     fn advance_auto_increment(&self, table: u32, value: u64) {
         if !is_local_counter(table) {
