@@ -37,6 +37,9 @@ fn steps_agree_with_the_ids(writer: &mut Conn) {
     assert_eq!(ids(writer, 3), "50,51,52");
     run(writer, "INSERT INTO item VALUES (NULL, 4), (100, 4), (NULL, 4)");
     assert_eq!(ids(writer, 4), "53,100,101");
+    run(writer, "CREATE TEMPORARY TABLE draft LIKE item");
+    (0..2).for_each(|_| run(writer, &insert("draft", 0, 1)));
+    assert_eq!(query_text(writer, "SELECT GROUP_CONCAT(id) FROM draft"), "1,2");
 
     run(writer, "SET auto_increment_increment = 1");
     (0..2).for_each(|_| run(writer, &insert("item", 5, 1)));

@@ -370,7 +370,8 @@ impl DmlExecutor<'_> {
         // In multi-master mode, the step is either 1 or the row store's step.
         let (store_step, _) = self.store.auto_increment_step();
         if store_step > 1 {
-            if self.should_reserve_consecutive_ids(is_only_row) {
+            // A temporary table has no other writers, so its reservations are free.
+            if self.should_reserve_consecutive_ids(is_only_row && table.temporary.is_none()) {
                 return Ok((self.reserve_consecutive_ids(table, count, last_used)?, 1));
             }
             self.conflict_with_id_reservations(table)?;
