@@ -1,6 +1,9 @@
 //! Scans of system tables, which compute only the rows about the databases and tables that a query names.
+//!
+//! For an OR, SQLite restarts a cursor's scan for each branch, and skips the row keys that it has seen. A cursor
+//! therefore keeps every row that it has computed, even if the object changes meanwhile, and a row's position is its key.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::log_position::is_position_variable;
@@ -15,18 +18,21 @@ use super::TableScan;
 /// A join restarts the scan of its inner table for every outer row. After this many different filters, the scan
 /// computes all rows once.
 const FILTERS_MAX: usize = 8;
+/// The columns that name the object which a row describes. An [`ObjectFilter`] tests no others.
+const FILTERED_COLUMNS: [&str; 3] = ["TABLE_SCHEMA", "CONSTRAINT_SCHEMA", "TABLE_NAME"];
 /// The column of `global_variables` and `session_variables` that follows the name.
 const VARIABLE_VALUE: usize = 1;
 
 /// The rows of a system table, and the positions of those that match the current scan.
 #[derive(Default)]
 pub(super) struct SystemTableRows {
-    rows: Option<Vec<Vec<Value>>>,
-    /// The databases and tables for which `rows` has been computed.
-    filter: ObjectFilter,
-    /// The number of filters used so far, for [`FILTERS_MAX`].
-    filter_count: usize,
+    rows: Vec<Vec<Value>>,
+    /// The filters for which rows have been computed.
+    filters: Vec<ObjectFilter>,
     pub(super) found: Vec<usize>,
+    key_column: usize,
+    /// Buffer for the current row's key.
+    key: Option<Value>,
     /// Row positions, keyed by the values of the columns in the bit mask `by`.
     index: HashMap<Vec<u8>, Vec<usize>>,
     by: i32,
@@ -36,15 +42,25 @@ pub(super) struct SystemTableRows {
 }
 
 impl SystemTableRows {
-    fn new(table: &TableDef, rows: Vec<Vec<Value>>) -> Self {
-        let mut pending_positions = Vec::new();
-        if matches!(table.name.as_str(), "global_variables" | "session_variables") {
-            pending_positions
-                .extend((0..rows.len()).filter(|row| is_position_variable(&rows[*row][0].text())));
+    /// Adds the rows about the objects that have none yet. A filter passes all rows of an object or none of them.
+    fn add_new_objects(&mut self, table: &TableDef, mut rows: Vec<Vec<Value>>) {
+        let columns: Vec<usize> = FILTERED_COLUMNS.iter().filter_map(|name| table.column(name)).collect();
+        let object_of = |row: &Vec<Value>| -> Vec<Option<String>> {
+            columns.iter().map(|column| row.get(*column).and_then(Value::display)).collect()
+        };
+        if !self.rows.is_empty() {
+            let known: HashSet<_> = self.rows.iter().map(object_of).collect();
+            rows.retain(|row| !known.contains(&object_of(row)));
         }
-        Self { rows: Some(rows), pending_positions, ..Self::default() }
+        if matches!(table.name.as_str(), "global_variables" | "session_variables") {
+            let pending = (0..rows.len()).filter(|row| is_position_variable(&rows[*row][0].text()));
+            self.pending_positions.extend(pending.map(|row| self.rows.len() + row));
+        }
+        self.rows.append(&mut rows);
+        (self.by, self.key_column) = (0, table.columns.len());
     }
 
+    /// Returns a cell of a row that the scan has found. The column after the last one is the row key.
     pub(super) fn cell(
         &mut self,
         position: usize,
@@ -52,15 +68,18 @@ impl SystemTableRows {
         context: &SessionContext,
     ) -> Option<&Value> {
         let row = *self.found.get(position)?;
+        if column == self.key_column {
+            return Some(self.key.insert(Value::Int(row as i64)));
+        }
         if column == VARIABLE_VALUE && self.pending_positions.contains(&row) {
             self.compute_positions(context);
         }
-        self.rows.as_ref()?.get(row)?.get(column)
+        self.rows[row].get(column)
     }
 
     /// An unknown position is empty, so that the other variables can be listed on a replica and without a quorum.
     fn compute_positions(&mut self, context: &SessionContext) {
-        let Some(rows) = &mut self.rows else { return };
+        let rows = &mut self.rows;
         for row in self.pending_positions.drain(..) {
             let killed = context.session.lock().kill.flag();
             let value = context.instance.position_variable(&rows[row][0].text(), killed);
@@ -69,7 +88,7 @@ impl SystemTableRows {
     }
 
     fn find(&mut self, table: &TableDef, by: i32, filter_values: &[Value]) {
-        let rows = self.rows.as_deref().unwrap_or_default();
+        let rows = &self.rows;
         self.found.clear();
         if by == 0 || !filter_values.iter().all(|value| matches!(value, Value::Text(_))) {
             self.found.extend(0..rows.len());
@@ -146,15 +165,15 @@ impl TableScan {
     pub(crate) fn start_system_table_scan(&mut self, by: i32, arguments: &[Value]) -> SqlResult<()> {
         self.at = 0;
         let Some(provider) = &self.module.computed else { return Ok(()) };
-        let (table, filter_count) = (&*self.module.table, self.computed.filter_count + 1);
+        let table = &*self.module.table;
         let (values, pattern) = arguments.split_at(by.count_ones() as usize);
         let filter = ObjectFilter::new(table, by, values, pattern.first());
-        if self.computed.rows.is_none()
-            || self.computed.filter != filter && self.computed.filter != ObjectFilter::default()
-        {
-            let filter = if filter_count > FILTERS_MAX { ObjectFilter::default() } else { filter };
+        let known = &self.computed.filters;
+        if !known.iter().any(|known| *known == filter || *known == ObjectFilter::default()) {
+            let filter = if known.len() < FILTERS_MAX { filter } else { ObjectFilter::default() };
             let rows = provider.rows(table, &|database, name| filter.matches(database, name))?;
-            self.computed = SystemTableRows { filter, filter_count, ..SystemTableRows::new(table, rows) };
+            self.computed.add_new_objects(table, rows);
+            self.computed.filters.push(filter);
         }
         if by >> VARIABLE_VALUE & 1 == 1 {
             self.computed.compute_positions(&provider.context);

@@ -67,7 +67,7 @@ pub(super) fn table_row(
         ("sum_of_other_index_sizes", pages(indexes)),
     ];
     if file {
-        cells.retain(|(column, _)| *column != "ROW_FORMAT");
+        cells.retain(|(column, _)| !matches!(*column, "ROW_FORMAT" | "table_name"));
     } else {
         cells.push(("NAME", text(name)));
     }

@@ -77,8 +77,8 @@ pub(super) fn rows(
         "table_io_waits_summary_by_table" | "objects_summary_global_by_type" => {
             let tables = performance.table_io.lock();
             let stored = matching_tables(catalog, filter, true)?;
-            let used = stored.iter().filter_map(|of| Some((of, tables.table_counts(of.id)?)));
-            all(used.map(|(of, reads)| table_io_cells(of, reads)).collect())
+            let base = stored.iter().filter(|of| of.id != 0 && of.view.is_none());
+            all(base.map(|of| table_io_cells(of, tables.table_counts(of.id).unwrap_or_default())).collect())
         }
         "table_io_waits_summary_by_index_usage" => all(index_usage(catalog, ctx, filter)?),
         "setup_consumers" => {

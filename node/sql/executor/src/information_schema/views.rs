@@ -73,7 +73,9 @@ pub(super) fn view_usage_rows(
     of_functions: bool,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
-    for table in matching_tables(catalog, filter, true)?.iter().filter(|table| table.id != 0) {
+    // In VIEW_TABLE_USAGE, the filtered columns name the table that is used, and not the view.
+    let view_filter = |database: &str, name: Option<&str>| !of_functions || filter(database, name);
+    for table in matching_tables(catalog, &view_filter, true)?.iter().filter(|table| table.id != 0) {
         let Some(view) = table.view.as_ref().filter(|_| viewer.can_see_view_definition(table)) else {
             continue;
         };

@@ -8,4 +8,5 @@ mod parameters;
 mod regressions;
 mod rejected_statements;
 mod sqllogictest;
+mod system_table_queries;
 mod tools;
