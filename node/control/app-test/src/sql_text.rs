@@ -23,7 +23,7 @@ fn tokenize(text: &str) -> Vec<Token<'_>> {
     let (mut lexemes, mut tokens, mut depth) = (Lexer::new(&masked, DIALECT).peekable(), Vec::new(), 0_usize);
     while let Some(Lexeme { kind, start, end }) = lexemes.next() {
         let is_dot = |next: &Lexeme| next.kind == LexemeKind::Operator(".");
-        if kind == LexemeKind::Word && lexemes.next_if(is_dot).is_some() {
+        if matches!(kind, LexemeKind::Word | LexemeKind::NamePart) && lexemes.next_if(is_dot).is_some() {
             continue;
         }
         depth = depth.saturating_sub(usize::from(kind == LexemeKind::Operator(")")));

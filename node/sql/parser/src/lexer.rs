@@ -13,7 +13,7 @@ use node_sql_types::sql_mode::SqlMode;
 pub enum TokenKind {
     /// An unquoted keyword or identifier.
     Word(String),
-    /// `` `name` `` (or `"name"` under ANSI_QUOTES).
+    /// `` `name` `` (or `"name"` under ANSI_QUOTES), or a part of `a.b`, which is never a keyword either.
     Quoted(String),
     /// A string literal, with its escapes decoded.
     Str(String),
@@ -89,6 +89,7 @@ impl<'a> Lexer<'a> {
             let written = &self.text[start..end];
             let tok = match kind {
                 LexemeKind::Word => word_token(written, &self.text[end..]),
+                LexemeKind::NamePart => TokenKind::Quoted(written.to_owned()),
                 LexemeKind::QuotedName => TokenKind::Quoted(replace_non_bmp(unquote(written, false))),
                 LexemeKind::String => TokenKind::Str(unquote(written, self.has_backslash_escapes)),
                 LexemeKind::NationalPrefix => TokenKind::Introducer("utf8mb3".to_owned()),
@@ -490,9 +491,9 @@ mod tests {
                 TokenKind::Float("1.e3".into()),
                 TokenKind::Bytes(vec![0x41, 0x42]),
                 TokenKind::Bytes(vec![1]),
-                TokenKind::Word("t".into()),
+                TokenKind::Quoted("t".into()),
                 TokenKind::Op("."),
-                TokenKind::Word("c".into()),
+                TokenKind::Quoted("c".into()),
                 TokenKind::Word("1a".into()),
                 TokenKind::End
             ]

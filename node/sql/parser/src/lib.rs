@@ -14,6 +14,8 @@ mod deprecations;
 mod facts;
 pub mod functions;
 pub mod identifiers;
+#[cfg(test)]
+mod keyword_tests;
 pub mod lexer;
 pub mod literals;
 mod parser;

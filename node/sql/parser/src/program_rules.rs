@@ -83,7 +83,10 @@ pub fn check_trigger_row_references(
         let begins =
             at == 0 || is_op(at - 1, &[";"]) || ["BEGIN", "THEN", "ELSE", "DO"].contains(&&*word(at - 1));
         in_set = begins && word(at) == "SET" || in_set && !is_op(at, &[";"]);
-        let row = word(at);
+        let row = match &all[at].tok {
+            TokenKind::Quoted(name) => name.to_ascii_uppercase(),
+            _ => word(at),
+        };
         if !matches!(row.as_str(), "OLD" | "NEW") || !is_op(at + 1, &["."]) || at > 0 && is_op(at - 1, &["."])
         {
             continue;

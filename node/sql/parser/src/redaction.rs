@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use node_sql_types::sql_mode::SqlMode;
 
+use crate::identifiers::contains_ignore_case;
 use crate::lexer::{Token, TokenKind, tokenize, tokenize_until_error};
 
 const SECRET: &str = "<secret>";
@@ -95,6 +96,7 @@ fn redact(sql: &str, mode: SqlMode, depth: usize) -> Option<String> {
 fn first_password_offset(all: &[Token], unreadable: bool) -> Option<usize> {
     let token = |at: usize| all.get(at).map_or(&TokenKind::End, |token| &token.tok);
     let is = |at: usize, words: &[&str]| token(at).is_any_word(words);
+    let is_source_procedure = |at: usize| matches!(token(at), TokenKind::Word(name) | TokenKind::Quoted(name) if contains_ignore_case(name, &SOURCE_PROCEDURES));
     let is_text =
         |at: usize| matches!(token(at), TokenKind::Str(_)) || unreadable && *token(at) == TokenKind::End;
     // In a query or DML statement, PASSWORD is a column name.
@@ -118,7 +120,7 @@ fn first_password_offset(all: &[Token], unreadable: bool) -> Option<usize> {
         } else if is(at, &["IDENTIFIED"]) && !is(at + 1, &["WITH"])
             || is(at, &["MASTER_PASSWORD", "SOURCE_PASSWORD"])
             || is(at, &["REPLICATION"]) && after("SYSTEM")
-            || is(at, &SOURCE_PROCEDURES) && *token(at + 1) == TokenKind::Op("(")
+            || is_source_procedure(at) && *token(at + 1) == TokenKind::Op("(")
             || is(at, &["PASSWORD"])
                 && (after("SET") || is_text(at + 1) || *token(at + 1) == TokenKind::Op("="))
         {

@@ -26,6 +26,8 @@ impl Dialect {
 pub enum LexemeKind {
     /// A keyword or an unquoted name.
     Word,
+    /// An unquoted name that is never a keyword, because it is joined to another name, as are both in `groups.order`.
+    NamePart,
     /// `` `name` ``, or `"name"` with ANSI quotes.
     QuotedName,
     /// `'text'` or `"text"`.
@@ -150,6 +152,10 @@ impl<'a> Lexer<'a> {
         self.is_in_executable_comment
     }
 
+    fn scanned(&self) -> &'a [u8] {
+        &self.text.as_bytes()[..self.at]
+    }
+
     fn rest(&self) -> &'a [u8] {
         &self.text.as_bytes()[self.at..]
     }
@@ -207,6 +213,10 @@ impl<'a> Lexer<'a> {
                 self.skip_while(|byte| is_word_byte(byte) || byte == b'.');
                 LexemeKind::UserVariable
             }
+            _ if is_word_byte(first) && self.scanned().ends_with(b".") => {
+                self.skip_while(is_word_byte);
+                LexemeKind::NamePart
+            }
             (b'0'..=b'9', _) => match self.incomplete_number_length() {
                 Some(length) => self.advance(length, LexemeKind::IncompleteNumber),
                 None => self.scan_number(),
@@ -215,16 +225,22 @@ impl<'a> Lexer<'a> {
             (b'x' | b'X', b'\'') => self.scan_quoted(1, LexemeKind::RadixString(16)),
             (b'b' | b'B', b'\'') => self.scan_quoted(1, LexemeKind::RadixString(2)),
             (b'n' | b'N', b'\'') => self.advance(1, LexemeKind::NationalPrefix),
-            _ if is_word_start(first) => {
-                self.skip_while(is_word_byte);
-                LexemeKind::Word
-            }
+            _ if is_word_start(first) => self.scan_word(),
             _ if is_comparison_byte(first) => self.scan_comparison(),
             _ => match OPERATORS.iter().find(|operator| self.rest().starts_with(operator.as_bytes())) {
                 Some(operator) => self.advance(operator.len(), LexemeKind::Operator(operator)),
                 None => self.advance(1, LexemeKind::Invalid),
             },
         }
+    }
+
+    /// As in MySQL, the first word of `groups.*` and of ``groups.`id` `` is still a keyword, as is the scope in
+    /// `@@session.x`.
+    fn scan_word(&mut self) -> LexemeKind {
+        let may_be_scope = self.scanned().ends_with(b"@@");
+        self.skip_while(is_word_byte);
+        let is_qualifier = self.peek(0) == b'.' && is_word_byte(self.peek(1)) && !may_be_scope;
+        if is_qualifier { LexemeKind::NamePart } else { LexemeKind::Word }
     }
 
     /// Scans adjacent comparison characters as one operator, as MySQL does. `1=!0` is therefore invalid.
@@ -243,7 +259,7 @@ impl<'a> Lexer<'a> {
 
     /// Returns whether a `.` here continues a qualified name.
     fn follows_name(&self) -> bool {
-        self.text.as_bytes()[..self.at].last().is_some_and(|byte| is_word_byte(*byte) || *byte == b'`')
+        self.scanned().last().is_some_and(|byte| is_word_byte(*byte) || *byte == b'`')
     }
 
     fn incomplete_number_length(&self) -> Option<usize> {
@@ -326,6 +342,18 @@ mod tests {
         assert_eq!(
             lexemes(text, Dialect::of_version(80_407))[..3],
             [(ExecutableCommentStart(80_400), "/*!80400"), (Word, "b"), (ExecutableCommentEnd, "*/")]
+        );
+    }
+
+    #[test]
+    fn words_joined_by_a_period_are_names() {
+        let words = |text| -> Vec<_> {
+            lexemes(text, V8_0).into_iter().filter(|(kind, _)| matches!(kind, Word | NamePart)).collect()
+        };
+        assert_eq!(words("in.1e3 `t`.x'a'"), [(NamePart, "in"), (NamePart, "1e3"), (NamePart, "x")]);
+        assert_eq!(
+            words("in.* on . or @@local.x"),
+            [(Word, "in"), (Word, "on"), (Word, "or"), (Word, "local"), (NamePart, "x")]
         );
     }
 

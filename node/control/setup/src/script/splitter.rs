@@ -10,7 +10,7 @@ use super::classify::defines_stored_program;
 pub(super) enum TokenKind {
     /// A keyword, an integer or an unquoted name.
     Word,
-    /// A string or a quoted name.
+    /// A string, a quoted name or a part of `a.b`. None of them is a keyword.
     Quoted,
     UserVariable,
     SystemVariable,
@@ -27,7 +27,7 @@ pub(super) struct Token<'a> {
 impl Token<'_> {
     /// Returns whether the token is this keyword or symbol.
     pub(super) fn is(&self, word: &str) -> bool {
-        self.text.eq_ignore_ascii_case(word)
+        self.kind != TokenKind::Quoted && self.text.eq_ignore_ascii_case(word)
     }
 
     pub(super) fn is_any(&self, words: &[&str]) -> bool {
@@ -128,7 +128,7 @@ impl<'a> Splitter<'a> {
             LexemeKind::ExecutableCommentStart(_) | LexemeKind::ExecutableCommentEnd => return Ok(None),
             LexemeKind::UnclosedQuote => return Err(self.error(lexeme.start, "a quote is not closed")),
             LexemeKind::Word | LexemeKind::Integer => TokenKind::Word,
-            LexemeKind::String | LexemeKind::QuotedName => TokenKind::Quoted,
+            LexemeKind::String | LexemeKind::QuotedName | LexemeKind::NamePart => TokenKind::Quoted,
             LexemeKind::UserVariable => TokenKind::UserVariable,
             LexemeKind::SystemVariablePrefix => TokenKind::SystemVariable,
             _ => TokenKind::Symbol,
@@ -139,7 +139,12 @@ impl<'a> Splitter<'a> {
     fn token_end(&self, Lexeme { kind, start, mut end }: Lexeme) -> usize {
         if kind == LexemeKind::SystemVariablePrefix {
             for next in self.lexer.clone() {
-                if next.start != end || !matches!(next.kind, LexemeKind::Word | LexemeKind::Operator(".")) {
+                if next.start != end
+                    || !matches!(
+                        next.kind,
+                        LexemeKind::Word | LexemeKind::NamePart | LexemeKind::Operator(".")
+                    )
+                {
                     break;
                 }
                 end = next.end;

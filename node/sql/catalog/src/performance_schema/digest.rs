@@ -220,6 +220,7 @@ fn normalize(sql: &str, mode: SqlMode) -> String {
         match kind {
             LexemeKind::Operator(";") => break,
             LexemeKind::Word => word = push_word(&mut out, written, sql[end..].starts_with('('), &before),
+            LexemeKind::NamePart => push_identifier(&mut out, written),
             LexemeKind::QuotedName => push_identifier(&mut out, &sql[start + 1..end - 1].replace("``", "`")),
             LexemeKind::String
             | LexemeKind::RadixString(_)
@@ -345,6 +346,10 @@ mod tests {
             (
                 "select distinct min(a), f(1,2), now(), database(), count(*) from t where 1 <> 2",
                 "SELECT DISTINCTROW MIN ( `a` ) , `f` (...) , NOW ( ) , SCHEMA ( ) , COUNT ( * ) FROM `t` WHERE ? != ?",
+            ),
+            (
+                "select groups.order, status.* from d.`t`",
+                "SELECT `groups` . `order` , STATUS . * FROM `d` . `t`",
             ),
             ("select 1 /*!80400 , a */ /*!80000 , b */", "SELECT ? , `b`"),
             ("select case when 1 then 2 else -3 end", "SELECT CASE WHEN ? THEN ? ELSE - ? END"),
