@@ -251,6 +251,7 @@ fn encode_field(column: &Column, value: &Sent, options: ResultSetOptions) -> (&'
         FieldKind::Decimal if column.decimals() == 0 => as_long(),
         FieldKind::Decimal => as_double(),
         FieldKind::Bytes => ("blobValue", BASE64_STANDARD.encode(bytes).into()),
+        FieldKind::Year => ("stringValue", format!("{text}-01-01").into()),
         FieldKind::Text => as_text(),
     }
 }
@@ -261,16 +262,20 @@ enum FieldKind {
     Double,
     Decimal,
     Bytes,
+    /// A YEAR column, which JDBC reads as the date of January 1.
+    Year,
     Text,
 }
 
 impl FieldKind {
     fn from_column(column: &Column) -> FieldKind {
         use ColumnType::*;
-        let one = column.column_length() == 1;
+        let (one, has) = (column.column_length() == 1, |flag| column.flags().contains(flag));
         match column.column_type() {
-            MYSQL_TYPE_TINY if one => FieldKind::Boolean,
+            MYSQL_TYPE_TINY if one && !has(ColumnFlags::UNSIGNED_FLAG) => FieldKind::Boolean,
             MYSQL_TYPE_BIT if one => FieldKind::Boolean,
+            // The result of the function YEAR() has the type, but not the flag.
+            MYSQL_TYPE_YEAR if has(ColumnFlags::ZEROFILL_FLAG) => FieldKind::Year,
             MYSQL_TYPE_TINY | MYSQL_TYPE_SHORT | MYSQL_TYPE_INT24 | MYSQL_TYPE_LONG | MYSQL_TYPE_LONGLONG
             | MYSQL_TYPE_YEAR => FieldKind::Long,
             MYSQL_TYPE_FLOAT | MYSQL_TYPE_DOUBLE => FieldKind::Double,
@@ -300,8 +305,10 @@ fn is_string(kind: ColumnType) -> bool {
 fn jdbc_type(column: &Column) -> (i32, &'static str) {
     use ColumnType::*;
     let binary = column.character_set() == BINARY_CHARSET_ID;
+    let field = FieldKind::from_column(column);
     match column.column_type() {
-        MYSQL_TYPE_TINY | MYSQL_TYPE_BIT if column.column_length() == 1 => (-7, "BIT"),
+        _ if matches!(field, FieldKind::Boolean) => (-7, "BIT"),
+        _ if matches!(field, FieldKind::Year) => (91, "YEAR"),
         MYSQL_TYPE_BIT => (-3, "BIT"),
         MYSQL_TYPE_TINY => (-6, "TINYINT"),
         MYSQL_TYPE_SHORT => (5, "SMALLINT"),
@@ -396,6 +403,19 @@ mod tests {
                 "stringValue \"18446744073709551615\"",
             ),
             (of(MYSQL_TYPE_TINY, 1), "1", "booleanValue true", "booleanValue true"),
+            (
+                of(MYSQL_TYPE_TINY, 1).with_flags(ColumnFlags::UNSIGNED_FLAG),
+                "2",
+                "longValue 2",
+                "stringValue \"2\"",
+            ),
+            (
+                of(MYSQL_TYPE_YEAR, 4).with_flags(ColumnFlags::ZEROFILL_FLAG),
+                "2020",
+                "stringValue \"2020-01-01\"",
+                "stringValue \"2020-01-01\"",
+            ),
+            (of(MYSQL_TYPE_YEAR, 4), "2020", "longValue 2020", "stringValue \"2020\""),
             (of(MYSQL_TYPE_TINY, 4), "1", "longValue 1", "stringValue \"1\""),
             (of(MYSQL_TYPE_BIT, 1), "\0", "booleanValue false", "booleanValue false"),
             (of(MYSQL_TYPE_DOUBLE, 22), "1.5", "doubleValue 1.5", "doubleValue 1.5"),
