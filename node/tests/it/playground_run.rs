@@ -164,6 +164,21 @@ fn multi_master_cluster_has_two_writers_that_know_the_user() {
 }
 
 #[test]
+fn init_sql_gets_its_definers_and_can_call_a_procedure_in_a_transaction() {
+    let fixture = RunFixture::new(1);
+    // The placeholder for admin@localhost must not keep admin@% from logging in.
+    let script = "CREATE DEFINER = admin@localhost PROCEDURE seed() INSERT INTO t VALUES (2);
+        /*!50001 CREATE */ /*!50013 DEFINER=`root`@`localhost` SQL SECURITY DEFINER */ VIEW v AS SELECT * FROM t;
+        BEGIN; CALL seed(); ROLLBACK;
+        BEGIN; CALL seed(); INSERT INTO t VALUES (3); INSERT INTO t SELECT 3 + ROW_COUNT(); COMMIT";
+    fixture.write("dump.sql", script);
+    let mut running = fixture.start(&["--init", "init.sql", "--init", "dump.sql"], "true");
+    let mut session = running.connect("DATABASE_URL");
+    assert_eq!(query_value(&mut session, "SELECT COUNT(*) FROM v"), 4);
+    running.stop();
+}
+
+#[test]
 fn playground_commands_of_the_program_act_on_its_cluster() {
     let script = r#""$NODE" playground failover && "$NODE" playground status"#;
     let (code, output, errors) = RunFixture::new(1).finish(&[], &["sh", "-c", script]);
@@ -188,11 +203,13 @@ fn exit_code_is_that_of_a_shell() {
 fn program_does_not_start_after_a_failure() {
     let fixture = RunFixture::new(1);
     fixture.write("wrong.sql", "INSERT INTO missing VALUES (1)");
+    fixture.write("count.sql", "DO 1; SET @rows = ROW_COUNT()");
     fixture.write("one.yaml", &TestManifest::small().yaml());
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let used_port = listener.local_addr().expect("an address").port().to_string();
     for (options, message) in [
         (&["--init", "wrong.sql"][..], "(wrong.sql) failed"),
+        (&["--init", "count.sql"], "ROW_COUNT() would not describe"),
         (&["--init", "missing.sql"], "cannot read"),
         (&["--setup", "exit 3"], "the setup command failed (exit status: 3)"),
         (&["--port", &used_port], "already in use"),

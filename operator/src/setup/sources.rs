@@ -10,7 +10,7 @@ use kube::api::PostParams;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Resource, ResourceExt};
 use node_api::replication::ReplicationSource;
-use node_setup::init_sql::{LoadedScript, decode_script, script_source};
+use node_setup::init_sql::{LoadedScript, script_source};
 use node_setup::users::Password;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -118,13 +118,12 @@ impl Sources {
             let binary = binary_data.and_then(|mut data| Some(data.remove(key)?.0));
             data.and_then(|mut data| data.remove(key)).map(String::into_bytes).or(binary)
         };
-        let text = decode_script(bytes.ok_or_else(|| missing_key(kind, name, key))?);
-        Ok(LoadedScript {
-            name: script.name.clone(),
-            text: text
-                .map_err(|error| SourceError::Unusable(format!("{kind} {name}, key {key}: {error}")))?,
+        LoadedScript::decode(
+            script.name.clone(),
+            bytes.ok_or_else(|| missing_key(kind, name, key))?,
             is_secret,
-        })
+        )
+        .map_err(|error| SourceError::Unusable(format!("{kind} {name}, key {key}: {error}")))
     }
 
     pub(super) async fn password(&self, user: &UserSpec, task: &SetupTask) -> Result<Password, SourceError> {

@@ -76,6 +76,8 @@ pub use status::{
 };
 pub use write_diagnostics::{Conflict, WriteTrace, WriteVote};
 
+/// The `mysql_native_password` hash of an account that exists only to be a definer. No known password has it.
+pub const PLACEHOLDER_PASSWORD_HASH: [u8; 20] = *b"borealis-placeholder";
 /// Port of the HTTP API inside a pod.
 pub const HTTP_PORT: u16 = 8080;
 /// Port of the MySQL protocol inside a pod.

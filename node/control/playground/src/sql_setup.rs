@@ -10,7 +10,7 @@ use crds::validate::SpecError;
 use mysql::Conn;
 use node_api::replication::{ReplicationCommand, ReplicationSource};
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
-use node_setup::init_sql::{self, LoadedScript, ScriptError, decode_script, script_source};
+use node_setup::init_sql::{self, LoadedScript, ScriptError, script_source};
 use node_setup::sql::{SqlError, execute};
 use node_setup::users::{self, Password, UserError};
 use node_setup::{databases, replication};
@@ -128,15 +128,12 @@ impl SqlSetup {
         self.scripts.clear();
         for script in spec.scripts.iter().filter(|script| !self.completed_scripts.contains(&script.name)) {
             let (kind, reference) = script_source(script);
-            let text = origin
-                .referenced_bytes(kind, reference)
-                .and_then(|bytes| decode_script(bytes).map_err(|error| format!("{}: {error}", script.name)))
-                .map_err(|message| invalid("spec.bootstrap.initSQL", message))?;
-            self.scripts.push(LoadedScript {
-                name: script.name.clone(),
-                text,
-                is_secret: script.secret_key_ref.is_some(),
-            });
+            let decode = |bytes| {
+                LoadedScript::decode(script.name.clone(), bytes, script.secret_key_ref.is_some())
+                    .map_err(|error| format!("{}: {error}", script.name))
+            };
+            let loaded = origin.referenced_bytes(kind, reference).and_then(decode);
+            self.scripts.push(loaded.map_err(|message| invalid("spec.bootstrap.initSQL", message))?);
         }
         self.manages_users |= !spec.users.is_empty();
         self.source = (manifest.cluster.replication.as_ref())

@@ -6,12 +6,13 @@
 //!   statement is sent again only if that is known to be safe, or if a person has asked for it.
 //! - The session holds a named lock, so a new session starts only after the previous one has ended.
 
+use std::collections::BTreeSet;
+
 use crds::setup::{InitScript, KeyReference};
 use mysql::Conn;
 use node_error_codes::ER_BAD_DB_ERROR;
 
 use super::definers;
-pub use super::script::decode_script;
 use super::script::{self, DdlRecovery, LostState, ParseError, Statement, StatementKind};
 use super::sql::{self, SqlError, digest, execute, query, query_row, quote_name, quote_text};
 
@@ -72,9 +73,21 @@ pub struct LoadedScript {
     pub name: String,
     pub text: String,
     pub is_secret: bool,
+    /// The first lines of the statements that would have other strings in the SQL mode `NO_BACKSLASH_ESCAPES`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unescaped_lines: Vec<usize>,
+    /// Whether the cluster is discarded if the script stops, so that the script is never resumed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_temporary_cluster: bool,
 }
 
 impl LoadedScript {
+    /// Decodes the content of a script's file.
+    pub fn decode(name: String, bytes: Vec<u8>, is_secret: bool) -> Result<Self, ParseError> {
+        let script::DecodedScript { text, unescaped_lines } = script::decode_script(bytes)?;
+        Ok(Self { name, text, is_secret, unescaped_lines, has_temporary_cluster: false })
+    }
+
     pub fn digest(&self) -> String {
         digest(&[self.text.as_bytes()])
     }
@@ -125,8 +138,15 @@ pub fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Resul
         Ok(()) | Err(SqlError::Server { code: ER_BAD_DB_ERROR, .. }) => {}
         Err(error) => return Err(error.into()),
     }
-    let mut runner =
-        ScriptRunner { connection, script, statements: &statements, autocommit: true, open_since: None };
+    let mut runner = ScriptRunner {
+        connection,
+        script,
+        statements: &statements,
+        autocommit: true,
+        open_since: None,
+        has_row_count: false,
+        prepared_definers: BTreeSet::new(),
+    };
     let next = runner.resume(&entry)?;
     let result = runner.run_from(next);
     if let Err(error @ (ScriptError::Statement { .. } | ScriptError::Unsupported { .. })) = &result {
@@ -223,6 +243,10 @@ struct ScriptRunner<'a> {
     autocommit: bool,
     /// The line on which the script's open transaction started.
     open_since: Option<usize>,
+    /// Whether the session's latest statement was the script's, so that `ROW_COUNT()` describes it.
+    has_row_count: bool,
+    /// The definers that are known to exist, with privileges on the current databases if they are placeholders.
+    prepared_definers: BTreeSet<String>,
 }
 
 impl ScriptRunner<'_> {
@@ -289,6 +313,9 @@ impl ScriptRunner<'_> {
                 "this transaction is still open at the end of the script, and was rolled back: add COMMIT";
             return Err(ScriptError::Unsupported { line, problem });
         }
+        // A view or a program may use a database that was created after it.
+        let named: BTreeSet<_> = self.statements.iter().filter_map(|it| it.definer.as_deref()).collect();
+        named.into_iter().try_for_each(|definer| self.grant_to_placeholder(definer))?;
         self.write_progress(self.statements.len())?;
         self.update_journal(&format!("completed_digest = '{}'", self.script.digest()))?;
         Ok(execute(&mut self.connection, "COMMIT")?)
@@ -303,9 +330,20 @@ impl ScriptRunner<'_> {
             let problem = "a backslash before a quote is not supported in the SQL mode NO_BACKSLASH_ESCAPES";
             return Err(ScriptError::Unsupported { line, problem });
         }
+        if self.connection.no_backslash_escape() && self.script.unescaped_lines.contains(&line) {
+            let problem = "a string that is not UTF-8 cannot have a backslash in the SQL mode NO_BACKSLASH_ESCAPES: \
+                           write it as X'...'";
+            return Err(ScriptError::Unsupported { line, problem });
+        }
+        let is_in_transaction = self.open_since.is_some() || !self.autocommit;
         match &statement.kind {
             StatementKind::Ignored => Ok(()),
-            StatementKind::Session | StatementKind::Prepare => self.send(statement),
+            StatementKind::Session | StatementKind::Prepare => {
+                if statement.selects_database {
+                    self.prepared_definers.clear();
+                }
+                self.send(statement)
+            }
             StatementKind::SetAutocommit | StatementKind::Begin => {
                 // If the statement commits the open transaction, it commits this progress too.
                 if self.open_since.is_some() {
@@ -318,8 +356,9 @@ impl ScriptRunner<'_> {
                 }
                 self.read_autocommit()
             }
-            StatementKind::Transactional if self.autocommit && self.open_since.is_none() => {
+            StatementKind::Transactional if !is_in_transaction => {
                 execute(&mut self.connection, "BEGIN")?;
+                self.has_row_count = false;
                 self.send(statement)?;
                 self.commit_progress(index + 1)
             }
@@ -332,7 +371,11 @@ impl ScriptRunner<'_> {
                 self.send(statement)?;
                 self.commit_progress(index + 1)
             }
-            StatementKind::Call if self.open_since.is_some() || !self.autocommit => {
+            StatementKind::Call if is_in_transaction && self.script.has_temporary_cluster => {
+                self.open_since.get_or_insert(line);
+                self.send(statement)
+            }
+            StatementKind::Call if is_in_transaction => {
                 let problem = "CALL and EXECUTE are not supported in a transaction, because they may commit a part \
                                of it: move the transaction into the procedure";
                 Err(ScriptError::Unsupported { line, problem })
@@ -347,6 +390,16 @@ impl ScriptRunner<'_> {
             // Dropping an account commits the script's open transaction.
             self.commit_progress(index)?;
             definers::drop_placeholder(&mut self.connection, account).map_err(SqlError::redacted)?;
+        }
+        if let Some(definer) = &statement.definer
+            && self.prepared_definers.insert(definer.clone())
+        {
+            self.commit_progress(index)?;
+            match definers::create_account(&mut self.connection, definer) {
+                Err(error) if error.is_transient() => return Err(error.redacted().into()),
+                // The statement itself reports an invalid name.
+                Ok(_) | Err(_) => self.grant_to_placeholder(definer)?,
+            }
         }
         let object = match &statement.kind {
             StatementKind::Ddl(DdlRecovery::Compare(show)) => self.object_digest(show)?,
@@ -377,7 +430,24 @@ impl ScriptRunner<'_> {
         }
     }
 
+    /// If a definer is a placeholder, lets it use the databases. A temporary cluster's tests may copy them later.
+    fn grant_to_placeholder(&mut self, definer: &str) -> Result<(), SqlError> {
+        if !definers::is_placeholder(&mut self.connection, definer).map_err(SqlError::redacted)? {
+            return Ok(());
+        }
+        let databases = match self.script.has_temporary_cluster {
+            true => vec!["%".to_owned()],
+            false => definers::user_databases(&mut self.connection)?,
+        };
+        definers::grant_databases(&mut self.connection, definer, &databases).map_err(SqlError::redacted)
+    }
+
     fn send(&mut self, statement: &Statement<'_>) -> Result<(), ScriptError> {
+        if !std::mem::replace(&mut self.has_row_count, true) && statement.depends_on_row_count {
+            let problem =
+                "ROW_COUNT() would not describe the previous statement: put both in one transaction";
+            return Err(ScriptError::Unsupported { line: statement.line, problem });
+        }
         // Like the `mysql` client, ignore the carriage returns of a file from Windows, even inside strings.
         execute(&mut self.connection, &statement.text.replace("\r\n", "\n")).map_err(|error| {
             let error = if self.script.is_secret { error.redacted() } else { error };
@@ -387,6 +457,7 @@ impl ScriptRunner<'_> {
 
     fn read_autocommit(&mut self) -> Result<(), ScriptError> {
         let [value] = query_row(&mut self.connection, "SELECT @@autocommit + 0 LIMIT 1")?;
+        self.has_row_count = false;
         let autocommit = value == "1";
         if autocommit && !self.autocommit {
             self.open_since = None;
@@ -432,6 +503,7 @@ impl ScriptRunner<'_> {
 
     /// A plain UPDATE would change the script's `FOUND_ROWS()`.
     fn update_journal(&mut self, assignments: &str) -> Result<(), SqlError> {
+        self.has_row_count = false;
         let name = quote_text(&self.script.name);
         let upsert =
             format!("INSERT INTO {JOURNAL} (name) VALUES ({name}) ON DUPLICATE KEY UPDATE {assignments}");

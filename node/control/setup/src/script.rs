@@ -8,7 +8,7 @@ mod splitter;
 
 use super::sql::digest;
 pub(super) use classify::{DdlRecovery, StatementKind};
-pub use encoding::decode_script;
+pub(super) use encoding::{DecodedScript, decode_script};
 use session_state::StateAccess;
 pub(super) use session_state::{LostState, plan_replay};
 use splitter::{RawStatement, Splitter, Token};
@@ -33,6 +33,9 @@ pub(super) struct Statement<'a> {
     pub(super) selects_database: bool,
     /// The accounts that a `CREATE USER` statement names, as SQL text.
     pub(super) created_accounts: Vec<String>,
+    /// The account that the statement names as a definer, as SQL text.
+    pub(super) definer: Option<String>,
+    pub(super) depends_on_row_count: bool,
     state: StateAccess,
 }
 
@@ -49,8 +52,17 @@ pub(super) fn parse(script: &str, server_version: u32) -> Result<Vec<Statement<'
         let earlier = statements.last().map_or("", |statement| &statement.digest);
         let digest = digest(&[earlier.as_bytes(), text.as_bytes()]);
         let (selects_database, state) = (tokens[0].is("USE"), StateAccess::of(&tokens, &kind));
-        let created_accounts = classify::created_accounts(&tokens);
-        statements.push(Statement { text, line, kind, digest, selects_database, created_accounts, state });
+        statements.push(Statement {
+            text,
+            line,
+            kind,
+            digest,
+            selects_database,
+            created_accounts: classify::created_accounts(&tokens),
+            definer: classify::definer(&tokens),
+            depends_on_row_count: classify::depends_on_row_count(&tokens),
+            state,
+        });
     }
     Ok(statements)
 }

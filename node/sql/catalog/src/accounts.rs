@@ -249,9 +249,11 @@ impl Accounts {
     pub fn get(&self, who: &AccountName) -> Option<&Account> {
         self.0.iter().find(|account| account.name == *who)
     }
-    /// Returns the matching account with the most specific host pattern.
+    /// Returns the matching account with the most specific host pattern. A definer's placeholder, such as
+    /// `admin@localhost`, must not hide the account `admin@%`.
     pub fn find_for_login(&self, user: &str, host: &str) -> Option<&Account> {
-        self.0.iter().find(|account| account.name.matches_client(user, host))
+        let matching = self.0.iter().filter(|account| account.name.matches_client(user, host));
+        matching.min_by_key(|account| account.credential.native == Some(node_api::PLACEHOLDER_PASSWORD_HASH))
     }
     /// Returns whether an account has SYSTEM_USER, directly or through any role that it could activate.
     pub fn is_system_user(&self, who: &AccountName) -> bool {

@@ -7,7 +7,7 @@ use clap::Args;
 use crds::cluster::ClusterMode;
 use crds::manifest::AuroraClusterManifest;
 use node_app_test::TestError;
-use node_setup::init_sql::{LoadedScript, decode_script};
+use node_setup::init_sql::LoadedScript;
 
 use crate::ParameterValidator;
 use crate::commands::print_notice;
@@ -60,11 +60,11 @@ impl Fixture {
         }
         let mut setup = SqlSetup::default().resolve(&source).map_err(TestError::platform)?;
         for (number, path) in (1..).zip(&args.init) {
-            let text = fs::read(path).and_then(|bytes| decode_script(bytes).map_err(std::io::Error::other));
-            let text = text.map_err(TestError::file("read", path))?;
             let name = format!("{number} ({:.50})", path.file_name().unwrap_or_default().to_string_lossy());
-            setup.scripts.push(LoadedScript { name, text, is_secret: false });
+            let decode = |bytes| LoadedScript::decode(name, bytes, false).map_err(std::io::Error::other);
+            setup.scripts.push(fs::read(path).and_then(decode).map_err(TestError::file("read", path))?);
         }
+        setup.scripts.iter_mut().for_each(|script| script.has_temporary_cluster = true);
         setup.is_pending |= !args.init.is_empty();
         if let Some(user) = args.user.as_ref().filter(|user| !setup.passwords.contains_key(*user)) {
             return Err(TestError::Untestable(format!("the manifest's spec.users does not list {user}")));

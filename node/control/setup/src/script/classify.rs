@@ -211,6 +211,23 @@ pub(super) fn created_accounts(tokens: &[Token<'_>]) -> Vec<String> {
     names.map(|name| name.iter().map(|token| token.text).collect()).collect()
 }
 
+/// Returns the account in a statement's DEFINER clause, as SQL text.
+pub(super) fn definer(tokens: &[Token<'_>]) -> Option<String> {
+    let clauses = &tokens[..tokens.len() - from_object_type(tokens)?.len()];
+    let at = clauses.windows(2).position(|pair| pair[0].is("DEFINER") && pair[1].is("="))?;
+    let name = qualified_name(&clauses[at + 2..])?;
+    (tokens[0].is_any(&["CREATE", "ALTER"]) && !name[0].is("CURRENT_USER"))
+        .then(|| name.iter().map(|token| token.text).collect())
+}
+
+/// Returns whether a statement may keep the result of `ROW_COUNT()`, or act on it.
+pub(super) fn depends_on_row_count(tokens: &[Token<'_>]) -> bool {
+    let only_shows = tokens[0].is("SELECT") && !contains(tokens, "INTO") && !contains(tokens, ":=");
+    !only_shows
+        && !defines_stored_program(tokens)
+        && tokens.windows(2).any(|pair| pair[0].is("ROW_COUNT") && pair[1].is("("))
+}
+
 pub(super) fn skip_if_not_exists<'t, 'a>(tokens: &'t [Token<'a>]) -> &'t [Token<'a>] {
     if starts_with(tokens, &["IF", "NOT", "EXISTS"]) { &tokens[3..] } else { tokens }
 }
