@@ -17,7 +17,7 @@ use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, members, name_of, poll,
     port_of, query_value, retry_on_cpu_steal, rounds, run, signal, sleep,
 };
-use crate::replication::{follow, login_of};
+use crate::replication::{follow, login_of, wait_for_status};
 
 const LOG_ON: &str = "  parameters: {binlog_format: ROW}\n";
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -440,6 +440,26 @@ fn blocked_green_is_named_and_a_gtid_reader_continues_after_the_switchover() {
     run(&mut connect_to(&cluster, "green"), "INSERT INTO t (n) VALUES (1000)");
     run(&mut reader, "START REPLICA");
     wait_for_value(&mut reader, "SELECT SUM(n) FROM t", 1111);
+}
+
+#[test]
+fn green_stops_before_a_value_lands_in_another_column() {
+    let cluster = PlaygroundFixture::up(&manifest(1), &[]);
+    let mut blue = cluster.connect("cluster");
+    run(&mut blue, "CREATE TABLE t (a INT, b INT)");
+    cluster.playground(&["blue-green", "create"]);
+    let mut green = connect_to(&cluster, "green");
+    run(&mut green, "CALL mysql.rds_set_read_only(0); ALTER TABLE t ADD extra INT AFTER a");
+    for (change, row) in [
+        ("INSERT INTO t VALUES (1, 2)", "a = 1 AND b = 2"),
+        ("ALTER TABLE t ADD c INT; INSERT INTO t VALUES (3, 4, 5)", "a = 3 AND b = 4 AND c = 5"),
+    ] {
+        run(&mut blue, change);
+        wait_for_status(&mut green, "Last_SQL_Errno", "13146");
+        run(&mut green, "ALTER TABLE t DROP extra; ALTER TABLE t ADD extra INT");
+        run(&mut green, "CALL mysql.rds_start_replication");
+        wait_for_value(&mut green, &format!("SELECT COUNT(*) FROM t WHERE {row} AND extra IS NULL"), 1);
+    }
 }
 
 #[test]

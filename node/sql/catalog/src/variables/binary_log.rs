@@ -15,13 +15,8 @@ pub(super) struct LogParameters {
     /// What `log_bin` and `binlog_format` ask for.
     requests: [Option<bool>; 2],
     server_id: Option<u32>,
-}
-
-/// Returns a server ID that other servers are unlikely to have. It fits a signed 32-bit integer.
-fn server_id_of(source: SourceId) -> u32 {
-    let folded =
-        source.0.to_be_bytes().as_chunks().0.iter().fold(0, |all, word| all ^ u32::from_be_bytes(*word));
-    1 << 30 | folded >> 2
+    /// Whether this is the blue cluster of a deployment.
+    has_green: bool,
 }
 
 impl GlobalVariables {
@@ -57,6 +52,18 @@ impl GlobalVariables {
     pub fn requests_binary_log(&self) -> bool {
         let requests = self.log_parameters.read().requests;
         requests.contains(&Some(true)) && !requests.contains(&Some(false))
+    }
+
+    /// Returns whether table maps must have the names of the columns, by which a green cluster verifies its own.
+    pub fn logs_column_names(&self) -> bool {
+        self.log_parameters.read().has_green
+    }
+
+    /// Records whether a green cluster follows this one.
+    pub fn set_has_green(&self, has_green: bool) {
+        if self.logs_column_names() != has_green {
+            self.log_parameters.write().has_green = has_green;
+        }
     }
 
     pub fn requests_gtids(&self) -> bool {

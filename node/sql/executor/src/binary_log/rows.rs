@@ -72,6 +72,7 @@ fn encode_change(
     let checks_foreign_keys = may_check_foreign_keys && session.variables.is_enabled("foreign_key_checks");
     let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
     drop(session);
+    let has_full_metadata = has_full_metadata || engine.context.instance.variables.logs_column_names();
     new.map_or(Ok(()), |row| check_row(table, row))?;
     let map = table_map(table);
     let mut images = Vec::with_capacity(512);

@@ -102,6 +102,9 @@ impl AgentLoop {
         self.expire_monitors();
         let (instance, is_writer) = (self.sessions.instance(), self.sessions.writable());
         instance.variables.show_fence(self.deployment.as_ref().is_some_and(|it| !it.accepts_writes()));
+        instance
+            .variables
+            .set_has_green(self.deployment.as_ref().is_some_and(Deployment::is_followed_by_green));
         let source = self.source.as_ref().filter(|_| is_writer);
         // Green has blue's whole log at the decision, and blue's address may then lead to green itself.
         let is_decided = self.deployment.as_ref().is_some_and(|it| it.record.phase == Phase::Decided);

@@ -22,13 +22,13 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
 use node_tables::format_versions::SOURCE_IDENTITY;
 
-use super::deployment::now_ms;
+use super::deployment::{Deployment, now_ms};
 use super::insert_order::InsertOrder;
 use super::is_ignored_table;
 use super::source::{
     Failure, SourceMessage, SourceStream, damaged_event, decoding, gtid_of, unsupported_event,
 };
-use super::source_table::SourceTable;
+use super::source_table::{SourceTable, check_column_positions};
 use crate::binary_log::SourceDdlLogging;
 use crate::session::ApplierSession;
 
@@ -540,6 +540,11 @@ impl<'a> Applier<'a> {
             let table = table
                 .filter(|it| it.view.is_none())
                 .ok_or_else(|| SqlError::no_such_table(&database, &name))?;
+            if Deployment::load(self.session.store(), self.session.instance())?
+                .is_some_and(|it| it.follows_blue())
+            {
+                decoding(|| check_column_positions(map, &table))?;
+            }
             let conversions = self.session.instance().variables.get("replica_type_conversions")?;
             Some(decoding(|| SourceTable::new(map, table, &conversions.text()))?)
         };

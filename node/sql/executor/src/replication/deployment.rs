@@ -68,6 +68,11 @@ impl Deployment {
         !self.is_inherited && self.record.accepts_writes()
     }
 
+    /// Returns whether this is a blue cluster that has not been replaced.
+    pub(crate) fn is_followed_by_green(&self) -> bool {
+        !self.is_inherited && self.record.side == Side::Blue && self.record.phase < Phase::Promoted
+    }
+
     /// Returns whether this is a green cluster that has not been promoted.
     pub(crate) fn follows_blue(&self) -> bool {
         self.is_inherited || self.record.side == Side::Green && self.record.phase < Phase::Promoted
@@ -88,9 +93,15 @@ impl QueryEngine {
         }
         let kind = self.context.session.lock().kind;
         if kind.runs_user_statements()
-            && Deployment::load(&*self.store, &self.context.instance)?.is_some_and(|it| !it.accepts_writes())
+            && let Some(deployment) = Deployment::load(&*self.store, &self.context.instance)?
         {
-            return Err(SqlError::fenced());
+            if !deployment.accepts_writes() {
+                return Err(SqlError::fenced());
+            }
+            // The first writes after a failover can precede the agent's first step.
+            if deployment.is_followed_by_green() {
+                self.context.instance.variables.set_has_green(true);
+            }
         }
         self.unfenced_at.set(Some(version));
         Ok(())

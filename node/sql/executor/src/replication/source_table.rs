@@ -70,6 +70,33 @@ fn describe_type((family, size): (&str, [u32; 2])) -> String {
     }
 }
 
+/// Fails if the event has the names of the columns, and they show that a value would land in another column. A column
+/// that merely has another name is accepted.
+pub(crate) fn check_column_positions(map: &TableMapEvent<'_>, table: &TableDef) -> SqlResult<()> {
+    let optional = OptionalMetaExtractor::new(map.iter_optional_meta()).map_err(damaged_event)?;
+    let names = optional.iter_column_name().map(|name| Ok(name.map_err(damaged_event)?.name().into_owned()));
+    let names: Vec<String> = names.collect::<SqlResult<_>>()?;
+    let logged = table.columns.iter().filter(|column| column.functional_index_expression().is_none());
+    for (position, column) in logged.enumerate() {
+        if let Some(on_blue) = names.iter().position(|name| name.eq_ignore_ascii_case(&column.name))
+            && on_blue != position
+        {
+            let text = format!(
+                "Column '{}' of table '{}.{}' is number {} on blue but number {} on green, so values would land in \
+                 the wrong columns. Give green's table blue's columns in blue's order, with any new ones at the end, \
+                 and call mysql.rds_start_replication",
+                column.name,
+                table.database,
+                table.name,
+                on_blue + 1,
+                position + 1
+            );
+            return Err(SqlError::new(ER_SERVER_REPLICA_CONVERSION_FAILED, text));
+        }
+    }
+    Ok(())
+}
+
 impl SourceTable {
     /// `conversions` is the value of `replica_type_conversions`.
     pub(crate) fn new(map: &TableMapEvent<'_>, table: Arc<TableDef>, conversions: &str) -> SqlResult<Self> {
