@@ -213,6 +213,17 @@ fn resets_beside_another_writer_leave_no_orphan_and_no_stale_counter() {
 }
 
 #[test]
+fn a_reset_that_recreates_a_child_conflicts_with_another_writer_of_its_parent() {
+    let cluster = start(TestManifest::multi_master());
+    let [mut admin, mut client] = ["it-0", "it-1"].map(|endpoint| copy(&cluster, endpoint, "work"));
+    run(&mut admin, "DROP TABLE orders");
+    run(&mut client, "BEGIN; DELETE FROM users");
+    run(&mut admin, "RESET DATABASE work");
+    assert!(matches!(error_code(&client.query_drop("COMMIT")), Some(1213 | 1412)));
+    assert_eq!(query_value(&mut client, "SELECT COUNT(*) FROM orders JOIN users ON user = users.id"), 3);
+}
+
+#[test]
 fn rules_and_stale_reads_stay_in_their_database() {
     let cluster = start(TestManifest::single_master());
     let [mut left, mut right] = ["a", "b"].map(|name| copy(&cluster, "cluster", name));

@@ -74,8 +74,14 @@ struct TemplateSnapshot {
     earlier_versions: HashMap<String, TableVersion>,
 }
 
-/// The tables of the copy that may differ from the template's, locked, or `None` where the copy has none.
-type LockedTables = BTreeMap<String, Option<Arc<TableDef>>>;
+/// The tables of the copy that a reset has locked.
+#[derive(Default)]
+struct LockedTables {
+    /// The definitions by name, or `None` where the copy has none.
+    tables: BTreeMap<String, Option<Arc<TableDef>>>,
+    /// The tables that gain or lose a child table.
+    parents: BTreeSet<String>,
+}
 
 impl DdlExecutor<'_> {
     pub(super) fn copy_database(
@@ -158,7 +164,8 @@ impl DdlExecutor<'_> {
         replace_routines(txn, name, routines.collect::<SqlResult<_>>()?)?;
 
         let mut equal = EqualVersions::clone(&self.known_copies.get(name));
-        let locked = self.lock_changed_tables(txn, name, &source.tables, &equal)?;
+        let LockedTables { tables: locked, parents } =
+            self.lock_changed_tables(txn, name, (&source.tables, &copier), &equal)?;
         equal.retain(|table, _| source.tables.contains_key(table) && !locked.contains_key(table));
         let mut record = |table: &str, version| {
             equal.extend(source.earlier_versions.get(table).map(|of| (table.to_owned(), (version, *of))));
@@ -171,7 +178,11 @@ impl DdlExecutor<'_> {
                 .transpose()?;
             match (current, model.zip(wanted)) {
                 (Some(current), Some((model, wanted))) if definitions::is_same(&current, &wanted) => {
-                    record(&table, self.reset_rows(txn, &current, (&mut *source.txn, model), &wanted)?);
+                    let is_parent = parents.contains(&table);
+                    record(
+                        &table,
+                        self.reset_rows(txn, &current, (&mut *source.txn, model), &wanted, is_parent)?,
+                    );
                 }
                 (current, wanted) => {
                     current.iter().try_for_each(|table| drop_table(txn, table))?;
@@ -236,16 +247,17 @@ impl DdlExecutor<'_> {
         TableVersion { definition: table_version_stamp(table), changes, counter: self.counter(table) }
     }
 
-    /// Locks the definitions of the tables that may differ from the template's. That waits for their open writers,
-    /// whose commits can change further tables, so it repeats until it finds no more.
+    /// Locks the definitions of the tables that may differ from the template's, and of the parents of those that will be
+    /// created or dropped. That waits for their open writers, whose commits can change further tables, so it repeats
+    /// until it finds no more.
     fn lock_changed_tables(
         &self,
         txn: &mut dyn StoreTxn,
         database: &str,
-        template: &Tables,
+        (template, copier): (&Tables, &DefinitionCopier<'_>),
         equal: &EqualVersions,
     ) -> SqlResult<LockedTables> {
-        let mut locked = LockedTables::new();
+        let mut locked = LockedTables::default();
         loop {
             let tables = self.read_tables(txn, database, ReadMode::Latest)?;
             let is_equal = |name: &String| match (equal.get(name), tables.get(name), template.get(name)) {
@@ -255,8 +267,9 @@ impl DdlExecutor<'_> {
                 _ => false,
             };
             let names = tables.keys().chain(template.keys());
+            let is_needed = |name: &String| locked.parents.contains(name) || !is_equal(name);
             let changed: BTreeSet<_> =
-                names.filter(|name| !locked.contains_key(*name) && !is_equal(name)).collect();
+                names.filter(|name| !locked.tables.contains_key(*name) && is_needed(name)).collect();
             if changed.is_empty() {
                 return Ok(locked);
             }
@@ -264,7 +277,19 @@ impl DdlExecutor<'_> {
                 self.engine.lock_table(table, MetadataLockMode::Write)?;
             }
             for name in changed {
-                locked.insert(name.clone(), self.lock_for_reset(txn, database, name)?.map(Arc::new));
+                let current = self.lock_for_reset(txn, database, name)?;
+                let child = template.get(name).filter(|model| !model.foreign_keys.is_empty());
+                let wanted = child.map(|model| copier.table(model, None)).transpose()?;
+                if !current
+                    .as_ref()
+                    .zip(wanted.as_ref())
+                    .is_some_and(|(old, new)| definitions::is_same(old, new))
+                {
+                    let keys = current.iter().chain(&wanted).flat_map(|table| &table.foreign_keys);
+                    let own = keys.filter(|key| key.parent_database == database);
+                    locked.parents.extend(own.map(|key| key.parent_table.clone()));
+                }
+                locked.tables.insert(name.clone(), current.map(Arc::new));
             }
         }
     }
@@ -302,10 +327,12 @@ impl DdlExecutor<'_> {
         current: &TableDef,
         source: (&mut dyn StoreTxn, &TableDef),
         wanted: &TableDef,
+        has_other_children: bool,
     ) -> SqlResult<TableVersion> {
         let version = self.table_version(current);
         let has_written = rows::write_difference(txn, current, source, &self.catalog_session())?;
-        if !has_written && version.counter.is_none() && current.auto_increment == wanted.auto_increment {
+        let has_same_counter = version.counter.is_none() && current.auto_increment == wanted.auto_increment;
+        if !has_written && has_same_counter && !has_other_children {
             return Ok(version);
         }
         // Every instance discards its counters for the table.

@@ -93,6 +93,22 @@ fn a_failed_reset_changes_nothing_and_can_be_repeated() {
 }
 
 #[test]
+fn a_reset_that_adds_a_foreign_key_waits_for_the_writers_of_its_parent() {
+    let server = TestServer::new();
+    let (mut client, mut other) = (copy_of(&server, SHOP), server.client());
+    for change in ["DROP TABLE b", "ALTER TABLE b DROP FOREIGN KEY b_ibfk_1"] {
+        client.run(change);
+        other.run("BEGIN; DELETE FROM work.a");
+        assert_eq!(client.error("SET lock_wait_timeout = 1; RESET DATABASE work").0, 1205, "{change}");
+        other.run("ROLLBACK");
+        client.run("RESET DATABASE work");
+        other.run("DELETE FROM work.a");
+        assert_eq!(client.rows("SELECT COUNT(*) FROM b"), "0", "{change}");
+        client.run("RESET DATABASE work");
+    }
+}
+
+#[test]
 fn stored_sql_refers_to_the_copy_even_if_a_table_has_the_name_of_the_template() {
     let server = TestServer::new();
     let mut client = copy_of(
