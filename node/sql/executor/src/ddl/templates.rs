@@ -4,6 +4,7 @@
 //! definition gets only the rows that differ. Any other table is copied under a new ID.
 
 mod definitions;
+mod renaming;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -28,6 +29,7 @@ use node_tables::format_versions::TEMPLATES;
 
 use super::{DdlExecutor, drop_events};
 use definitions::DefinitionCopier;
+pub(crate) use renaming::rename_templates;
 
 /// The instance forgets all copies when it knows this many, because other instances may have dropped them.
 const KNOWN_COPIES_MAX: usize = 1024;
@@ -321,6 +323,7 @@ impl DdlExecutor<'_> {
     }
 
     /// Writes the keys in which a table differs from the template's, and returns its version after the commit.
+    /// A table whose children change gets a new version in any case, so that its writers notice them.
     fn reset_rows(
         &self,
         txn: &mut dyn StoreTxn,

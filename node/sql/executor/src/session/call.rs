@@ -9,18 +9,66 @@ use node_sql_catalog::schema::stored_program::{CompiledRoutine, get_or_translate
 use node_sql_frontend::translate_program_statement;
 use node_sql_parser::stored_program::{SqlFragment, StoredProgram};
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
+use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::conflict_retries::RowReceiver;
 use super::{ResultSink, Session, StatementCompletion};
 use crate::connection::{BindValues, with_translate_context};
-use crate::interpreter::{self, OutParameter, StatementRunner};
+use crate::ddl::rename_templates;
+use crate::interpreter::{self, OutParameter, StatementRunner, is_in_stored_program, recursion_depth};
 use crate::stored_programs::procedure;
 
 /// Runs a procedure's statements in the session, and sends their result sets to the client.
 struct ProcedureRunner<'a> {
     session: &'a mut Session,
     sink: &'a mut dyn ResultSink,
+    /// The database of the event, or of the program whose dynamic SQL has made the first call.
+    outer_database: Option<String>,
+    /// The procedures that are running, outermost first, and perhaps some that have returned.
+    called: Vec<Arc<CompiledRoutine>>,
+}
+
+impl ProcedureRunner<'_> {
+    /// Keeps dynamic SQL away from the templates of the databases whose programs are running.
+    fn rename_templates(&self, text: &str) -> SqlResult<String> {
+        let running = self.called.iter().rev().filter(|it| recursion_depth(&it.program) > 0);
+        let mut databases = running.map(|it| &it.routine.database).chain(&self.outer_database);
+        let (view, mode) =
+            (self.session.schema_view(), self.session.context.session.lock().variables.sql_mode());
+        databases.try_fold(text.to_owned(), |text, database| rename_templates(&view, database, text, mode))
+    }
+
+    /// Returns the statement that replaces a PREPARE whose text names a template, and refuses to EXECUTE such a text.
+    fn redirect_dynamic_sql(&mut self, statement: &Statement) -> SqlResult<Option<Statement>> {
+        match statement {
+            Statement::Prepare { name, text } => {
+                let text =
+                    self.session.query_scalar(text, BindValues::default())?.display().unwrap_or_default();
+                let renamed = self.rename_templates(&text)?;
+                if renamed != text {
+                    let plan = self
+                        .session
+                        .plan(&format!("SELECT _utf8mb4 X'{}'", upper_hex(renamed.as_bytes())))?;
+                    let Statement::Query(text) = &plan.translated.statement else {
+                        return Err(SqlError::internal("a SELECT is not planned as a query"));
+                    };
+                    return Ok(Some(Statement::Prepare { name: name.clone(), text: text.clone() }));
+                }
+            }
+            Statement::Execute { name, .. } => {
+                if let Some(prepared) = self.session.named.get(name)
+                    && self.rename_templates(&prepared.text)? != prepared.text
+                {
+                    return Err(SqlError::unsupported(
+                        "executing a statement that names a template in a stored program of its copy",
+                    ));
+                }
+            }
+            _ => {}
+        }
+        Ok(None)
+    }
 }
 
 /// A result sink that discards everything.
@@ -85,8 +133,9 @@ impl StatementRunner for ProcedureRunner<'_> {
         self.session.query_scalar(query, values)
     }
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()> {
+        let redirected = self.redirect_dynamic_sql(statement)?;
         self.session.execute_statement(
-            statement,
+            redirected.as_ref().unwrap_or(statement),
             values,
             &mut ResultSetsOnlySink { sink: self.sink, in_result_set: false },
         )
@@ -95,7 +144,11 @@ impl StatementRunner for ProcedureRunner<'_> {
         self.session.prepare_retry(reason)
     }
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
-        procedure(&self.session.schema_view(), database, name)
+        let called = procedure(&self.session.schema_view(), database, name)?;
+        // The arguments are evaluated before the procedure runs, but they cannot call one through this runner.
+        self.called.retain(|it| recursion_depth(&it.program) > 0);
+        self.called.push(called.clone());
+        Ok(called)
     }
     fn can_handle(&self, error: &SqlError) -> bool {
         error.retry_reason().is_none()
@@ -112,7 +165,9 @@ impl Session {
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        let outs = interpreter::call(call, values, &mut ProcedureRunner { session: self, sink })?;
+        let outer_database = self.database().filter(|_| is_in_stored_program());
+        let mut runner = ProcedureRunner { session: self, sink, outer_database, called: Vec::new() };
+        let outs = interpreter::call(call, values, &mut runner)?;
         // The procedure may have dropped the caller's default database.
         if let Some(name) = self.database().filter(|name| *name != call.database)
             && self.schema_view().database(&name)?.is_none()
@@ -137,7 +192,9 @@ impl Session {
         program: &StoredProgram,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        interpreter::run(program, &mut Vec::new(), &mut ProcedureRunner { session: self, sink }).map(drop)
+        let outer_database = program.database.clone();
+        let mut runner = ProcedureRunner { session: self, sink, outer_database, called: Vec::new() };
+        interpreter::run(program, &mut Vec::new(), &mut runner).map(drop)
     }
 
     /// Assigns values of the given types to user variables. Other targets are ignored.

@@ -1,25 +1,19 @@
 //! Moves the definitions of a template into its copy.
 
-use std::collections::HashSet;
-
 use node_sql_catalog::plan::{Template, TemplateProgram};
-use node_sql_parser::lexer::{Token, TokenKind, tokenize};
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::quote_identifier;
-use node_sql_types::name_case::fold_name;
 use node_sql_types::schema::programs::Routine;
 use node_sql_types::sql_mode::SqlMode;
 use node_tables::definition::{TableDef, TableState};
 
 use super::Tables;
+use super::renaming::DatabaseRenamer;
 
 pub(super) struct DefinitionCopier<'a> {
     template: &'a Template,
     copy: &'a str,
-    tables: &'a Tables,
-    /// In lower case.
-    routines: HashSet<String>,
+    renamer: DatabaseRenamer<'a>,
     version: EngineVersion,
 }
 
@@ -29,23 +23,17 @@ pub(super) fn is_same(current: &TableDef, wanted: &TableDef) -> bool {
     *current == TableDef { id, version, created, auto_increment, auto_increment_resets, ..wanted.clone() }
 }
 
-fn identifier(token: &Token) -> Option<String> {
-    match &token.tok {
-        TokenKind::Word(name) | TokenKind::Quoted(name) => Some(fold_name(name.clone())),
-        _ => None,
-    }
-}
-
 impl<'a> DefinitionCopier<'a> {
     pub(super) fn new(
         template: &'a Template,
         copy: &'a str,
-        tables: &'a Tables,
+        tables: &Tables,
         routines: &[Routine],
         version: EngineVersion,
     ) -> Self {
-        let routines = routines.iter().map(|routine| routine.name.to_lowercase()).collect();
-        Self { template, copy, tables, routines, version }
+        let renamer =
+            DatabaseRenamer::new(&template.name, copy, tables.values().cloned().collect(), routines);
+        Self { template, copy, renamer, version }
     }
 
     /// Returns the copy's definition of a table or view. `counter` is the table's last AUTO_INCREMENT value.
@@ -93,37 +81,7 @@ impl<'a> DefinitionCopier<'a> {
         if is_authorized { Ok(()) } else { Err(SqlError::stale_definition()) }
     }
 
-    /// Replaces the template's name where it qualifies an object in stored SQL text.
     fn rename_database(&self, text: &str, sql_mode: &str) -> SqlResult<String> {
-        let tokens = tokenize(text, SqlMode::from_stored(sql_mode).with_version(self.version))?;
-        let is_op = |at: usize, op| tokens.get(at).is_some_and(|token| token.tok == TokenKind::Op(op));
-        let is_dot = |at: usize| is_op(at, ".");
-        let named =
-            (0..tokens.len()).filter(|at| identifier(&tokens[*at]).as_ref() == Some(&self.template.name));
-        let (qualifiers, others): (Vec<usize>, Vec<usize>) =
-            named.partition(|at| is_dot(at + 1) && !at.checked_sub(1).is_some_and(is_dot));
-        let (mut renamed, quoted) = (text.to_owned(), quote_identifier(self.copy));
-        for at in qualifiers.into_iter().rev() {
-            // If a table or an alias may have the template's name too, `name.x` can also be one of its columns.
-            let is_no_column = is_op(at + 3, ".") || is_op(at + 3, "(");
-            if others.is_empty() || is_no_column || self.is_object(tokens.get(at + 2))? {
-                renamed.replace_range(tokens[at].start..tokens[at].end, &quoted);
-            }
-        }
-        Ok(renamed)
-    }
-
-    /// Returns whether a name is that of a table or routine, and not of a column. Fails if it could be either.
-    fn is_object(&self, token: Option<&Token>) -> SqlResult<bool> {
-        let Some(name) = token.and_then(identifier) else { return Ok(false) };
-        let is_object = self.tables.contains_key(&name) || self.routines.contains(&name.to_lowercase());
-        if is_object != self.tables.values().any(|table| table.column(&name).is_some()) {
-            return Ok(is_object);
-        }
-        Err(SqlError::unsupported(format!(
-            "a template whose stored SQL has {0}.{name}, where {0} can be the database or a table; \
-             give the template another name",
-            self.template.name
-        )))
+        self.renamer.rename(text, SqlMode::from_stored(sql_mode).with_version(self.version))
     }
 }

@@ -128,6 +128,47 @@ fn stored_sql_refers_to_the_copy_even_if_a_table_has_the_name_of_the_template() 
 }
 
 #[test]
+fn the_dynamic_sql_of_a_copy_never_reaches_its_template() {
+    let server = TestServer::new();
+    let run = "(sql_text TEXT) BEGIN SET @text = sql_text; PREPARE s FROM @text; EXECUTE s; END";
+    let mut client = server.client();
+    client.run("CREATE TABLE t (note TEXT); INSERT INTO t VALUES ('seed'); CREATE DATABASE tools");
+    client.run(&format!("CREATE PROCEDURE run {run}"));
+    client.run(&format!("CREATE PROCEDURE tools.run {run}"));
+    client.run("CREATE PROCEDURE delegate(sql_text TEXT) CALL tools.run(sql_text)");
+    client.run("CREATE PROCEDURE execute_prepared() EXECUTE s");
+    client.run("CREATE DATABASE work FROM TEMPLATE test; CREATE DATABASE later FROM TEMPLATE work");
+    for (copy, call) in [
+        ("work", "run(CONCAT('DELETE FROM te', 'st.', 't'))"),
+        ("work", "run('TRUNCATE `test` . `t`')"),
+        ("work", "run('/*!50000 DELETE test FROM test.t AS test */')"),
+        ("work", "delegate('DELETE FROM test.t')"),
+        ("work", "run('CALL tools.run(''DELETE FROM test.t'')')"),
+        ("later", "run('DELETE FROM test.t')"),
+        ("later", "run('DELETE FROM work.t')"),
+    ] {
+        client.run(&format!("CALL {copy}.{call}"));
+        assert_eq!(
+            [client.rows(&format!("TABLE {copy}.t")), client.rows("TABLE test.t")],
+            ["", "seed"],
+            "{call}"
+        );
+        client.run(&format!("INSERT INTO {copy}.t TABLE test.t"));
+    }
+    client.run("CALL work.run('UPDATE test.t SET note = ''test.example.com''')");
+    client.run("CALL work.run('SELECT note INTO @note FROM test.t')");
+    assert_eq!(client.rows("SELECT @note"), "test.example.com");
+    assert_eq!(client.error("PREPARE s FROM 'DELETE FROM test.t'; CALL work.execute_prepared()").0, 1235);
+    client.run("CALL later.run('DROP DATABASE IF EXISTS test')");
+    assert_eq!(client.rows("TABLE test.t"), "seed");
+
+    // A database that returns to an earlier state is still the one that its strings name.
+    client.run("CREATE DATABASE saved FROM TEMPLATE test; RESET DATABASE test FROM TEMPLATE saved");
+    client.run("CALL test.run('INSERT INTO saved.t TABLE test.t')");
+    assert_eq!([client.rows("TABLE test.t"), client.rows("TABLE saved.t")], ["seed", "seed seed"]);
+}
+
+#[test]
 fn what_would_affect_another_database_is_refused() {
     let server = TestServer::new();
     let mut client = copy_of(&server, SHOP);
