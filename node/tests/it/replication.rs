@@ -1,5 +1,7 @@
 //! A cluster that follows another one. `compat/binary_log/inbound.py` has the tests with MySQL as the source.
 
+mod lineage;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use mysql::prelude::Queryable;

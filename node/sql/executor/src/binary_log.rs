@@ -7,6 +7,7 @@ mod definition_change;
 mod replica_limits;
 mod rows;
 mod statements;
+mod unique_time;
 
 use node_binlog::Origin;
 use node_sql_catalog::context::SessionState;

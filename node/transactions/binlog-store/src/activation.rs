@@ -87,7 +87,8 @@ impl BinaryLog {
     ) -> SqlResult<()> {
         let super::LogSettings { source, server_id, server_version, now, .. } = self.settings;
         (head.generation, head.is_open) = (switch.generation, switch.is_on);
-        (head.first_file, head.closed_bytes) = (first.number, 0);
+        (head.first_file, head.closed_bytes, head.started) = (first.number, 0, now);
+        head.retire_server_id(&self.settings);
         head.current = LogFile { source, server_id, server_version, created: now, ..first };
         head.unlogged_gtids = Progress::read(txn)?.gtids;
         Ok(())
@@ -106,7 +107,7 @@ impl BinaryLog {
         }
         while !self.flag_tables(switch)? {}
         // A copied volume does not know the files of the history that it abandons, which may be from this very second.
-        let is_copy = head.current.number > 0 && head.current.source != self.settings.source;
+        let is_copy = head.is_copied(self.settings.source);
         let first_file = self.settings.unused_file_number() + u32::from(is_copy);
         if switch.is_on {
             wait_for_file_number(first_file.max(head.current.number + 1));

@@ -1,5 +1,6 @@
 //! The row that describes the whole log, and those of its closed files.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use node_binlog::{GtidSet, LogFile, SourceId};
@@ -40,6 +41,12 @@ pub struct Head {
     /// Whether any page has ever had a replicated transaction, which earlier releases cannot read.
     #[serde(default)]
     pub(crate) has_source_identities: bool,
+    /// The Unix time at which the history was started, or 0 if an earlier release has done so.
+    #[serde(default)]
+    pub(crate) started: u32,
+    /// The earlier server IDs under the current UUID, each with the Unix time at which it was replaced.
+    #[serde(default)]
+    pub(crate) retired_server_ids: Vec<(u32, u32)>,
 }
 
 impl LogSettings {
@@ -94,6 +101,30 @@ impl Head {
         GtidSet::before(source, if self.current.source == source { self.current.next_gtid() } else { 1 })
     }
 
+    /// Returns whether this is the log of the volume from which the one with this UUID was copied.
+    pub(crate) fn is_copied(&self, source: SourceId) -> bool {
+        self.current.number > 0 && self.current.source != source
+    }
+
+    /// Returns the earlier server IDs under the log's UUID, each with the last Unix time at which it was in use.
+    pub(crate) fn former_server_ids(&self, txn: &mut dyn StoreTxn) -> SqlResult<Vec<(u32, u32)>> {
+        // Earlier releases have recorded them only in the files.
+        let closed = self.files(txn)?.into_iter().filter_map(|file| Some((file.server_id, file.closed?)));
+        let ids: BTreeMap<_, _> = closed.chain(self.retired_server_ids.iter().copied()).collect();
+        Ok(ids.into_iter().collect())
+    }
+
+    /// Call this before a file with these settings replaces the current one.
+    pub(crate) fn retire_server_id(&mut self, settings: &LogSettings) {
+        let id = self.current.server_id;
+        if self.current.source != settings.source {
+            self.retired_server_ids.clear();
+        } else if self.current.number > 0 && id != settings.server_id {
+            self.retired_server_ids.retain(|(retired, _)| *retired != id);
+            self.retired_server_ids.push((id, settings.now));
+        }
+    }
+
     /// Returns the size of all retained files.
     pub fn bytes(&self) -> u64 {
         self.closed_bytes + self.current.size()
@@ -108,12 +139,20 @@ impl Head {
             .transpose()
     }
 
+    /// Returns the retained files, oldest first.
+    pub(crate) fn files(&self, txn: &mut dyn StoreTxn) -> SqlResult<Vec<LogFile>> {
+        (self.first_file..=self.current.number)
+            .filter_map(|number| self.file(txn, number).transpose())
+            .collect()
+    }
+
     /// File numbers stay behind the clock, from which the next history takes its first one.
     pub(crate) fn can_rotate(&self, settings: &LogSettings) -> bool {
         self.current.number + 1 < settings.unused_file_number()
     }
 
     pub(crate) fn rotate(&mut self, txn: &mut dyn StoreTxn, settings: &LogSettings) -> SqlResult<()> {
+        self.retire_server_id(settings);
         let next = LogFile {
             server_id: settings.server_id,
             server_version: settings.server_version,

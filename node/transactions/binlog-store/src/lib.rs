@@ -8,11 +8,14 @@
 #![allow(missing_docs, reason = "items are documented where their names are not enough")]
 
 mod activation;
+mod ancestors;
 mod catch_up;
 mod head;
+mod lineage;
 mod origin;
 mod progress;
 mod reader;
+mod recent_commits;
 mod retention;
 mod sequencer;
 
@@ -29,9 +32,11 @@ use sha2::{Digest, Sha256};
 
 pub use activation::{LogSwitch, is_logging};
 pub use head::Head;
+pub use lineage::{Arrival, Lineage, Provenance};
 pub use origin::{CloneOrigin, TransactionFingerprint};
 pub use progress::{Progress, add_unlogged_gtids};
 pub use reader::LogReader;
+pub use recent_commits::CommitMark;
 pub use retention::PurgeLimit;
 
 const LOCK_WAIT: Duration = Duration::from_secs(1);
@@ -41,6 +46,13 @@ const ATTEMPTS_MAX: u32 = 50;
 /// of their index entries.
 pub fn reference_key(children: &[u8]) -> Key {
     [&Index::References.key(&[])[..], &Sha256::digest(children)[..16]].concat().into()
+}
+
+/// Returns a server ID that other servers are unlikely to have. It fits a signed 32-bit integer.
+pub fn default_server_id(source: SourceId) -> u32 {
+    let folded =
+        source.0.to_be_bytes().as_chunks().0.iter().fold(0, |all, word| all ^ u32::from_be_bytes(*word));
+    1 << 30 | folded >> 2
 }
 
 /// An instance's settings for new files.
@@ -140,18 +152,17 @@ impl BinaryLog {
         self.transaction(|txn| Ok(Progress::read(txn)?.gtids))
     }
 
-    /// Returns the GTIDs that this volume has assigned, even if the log is now off.
-    pub fn own_gtids(&self) -> SqlResult<GtidSet> {
-        self.transaction(|txn| Ok(Head::read(txn)?.own_gtids(self.settings.source)))
+    /// Returns the GTIDs that a source need not send: `applied`, and those that this volume has assigned under any of its
+    /// identities, even if the log is now off.
+    pub fn contained_gtids(&self, applied: &GtidSet) -> SqlResult<GtidSet> {
+        let own = self.transaction(|txn| Ok(Head::read(txn)?.own_gtids(self.settings.source)))?;
+        Ok(applied.union(&own).union(&self.lineage()?.inherited_gtids(applied)))
     }
 
     /// Returns the retained files, oldest first. There are none if the log is not open.
     pub fn files(&self) -> SqlResult<Vec<LogFile>> {
         self.transaction(|txn| {
-            let Some(head) = Head::read_open(txn, self.settings.source)? else { return Ok(Vec::new()) };
-            (head.first_file..=head.current.number)
-                .filter_map(|number| head.file(txn, number).transpose())
-                .collect()
+            Head::read_open(txn, self.settings.source)?.map_or(Ok(Vec::new()), |head| head.files(txn))
         })
     }
 }

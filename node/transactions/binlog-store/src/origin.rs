@@ -11,7 +11,7 @@ use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{decode, encode, scan_all};
 use serde::{Deserialize, Serialize};
 
-use super::{BinaryLog, Head};
+use super::{BinaryLog, Head, LOCK_WAIT};
 
 /// What the first events of a transaction say about it. Transactions with equal fingerprints come from one session,
 /// so a clone has the earlier ones.
@@ -36,12 +36,26 @@ pub struct CloneOrigin {
     pub gtids: Option<GtidSet>,
 }
 
+/// Returns the origin of this volume, or of one from which it was copied.
+pub(crate) fn read_origin(txn: &mut dyn StoreTxn) -> SqlResult<Option<CloneOrigin>> {
+    txn.get(&Index::Origin.key(&[]), ReadMode::Snapshot)?.as_deref().map(decode).transpose()
+}
+
+/// Returns the transactions in the outbox.
+pub(crate) fn read_unsequenced(txn: &mut dyn StoreTxn) -> SqlResult<Vec<TransactionFingerprint>> {
+    let mut all = Vec::new();
+    for row in scan_all(txn, &Index::Outbox.range(&[], u64::MAX), ReadMode::Snapshot)? {
+        let header = Entry::decode(row).map_err(corrupt_row)?.record.header;
+        let (micros, connection) = (header.origin.micros, header.origin.connection);
+        all.push(TransactionFingerprint { micros, connection, size: header.size });
+    }
+    Ok(all)
+}
+
 impl BinaryLog {
     /// Returns `None` unless this volume was copied from one with an open log, and has started its own history.
     pub fn origin(&self, txn: &mut dyn StoreTxn) -> SqlResult<Option<CloneOrigin>> {
-        let row = txn.get(&Index::Origin.key(&[]), ReadMode::Snapshot)?;
-        let origin: Option<CloneOrigin> = row.as_deref().map(decode).transpose()?;
-        Ok(origin.filter(|origin| origin.clone == self.settings.source))
+        Ok(read_origin(txn)?.filter(|origin| origin.clone == self.settings.source))
     }
 
     /// Lets the readers of a clone's source continue here by GTIDs. A new history otherwise refuses them, because it
@@ -62,22 +76,17 @@ impl BinaryLog {
 
     /// Call this with the locked head, before it or the outbox changes.
     pub(crate) fn record_origin(&self, txn: &mut dyn StoreTxn, head: &Head) -> SqlResult<()> {
+        self.record_ancestors(txn, head, LockWait::UpTo(LOCK_WAIT))?;
         let (clone, file) = (self.settings.source, &head.current);
         if !head.is_open || file.source == clone || self.origin(txn)?.is_some() {
             return Ok(());
-        }
-        let mut included = Vec::new();
-        for row in scan_all(txn, &Index::Outbox.range(&[], u64::MAX), ReadMode::Snapshot)? {
-            let header = Entry::decode(row).map_err(corrupt_row)?.record.header;
-            let (micros, connection) = (header.origin.micros, header.origin.connection);
-            included.push(TransactionFingerprint { micros, connection, size: header.size });
         }
         let origin = CloneOrigin {
             clone,
             source: file.source,
             file: file.number,
             position: file.end_of_transactions(),
-            included,
+            included: read_unsequenced(txn)?,
             gtids: file.has_gtids.then(|| head.own_gtids(file.source)),
         };
         Ok(txn.put(Index::Origin.key(&[]), encode(0, &origin)?)?)

@@ -30,6 +30,9 @@ pub struct Progress {
     pub gtids: GtidSet,
     /// The transactions after `applied` that this clone already has.
     pub cloned: Vec<TransactionFingerprint>,
+    /// Whether `applied` has started at the clone's origin, so that the clone has no other transactions than `cloned`.
+    #[serde(default)]
+    pub follows_origin: bool,
     /// The next transaction is a CREATE TABLE ... SELECT whose table exists, but has no rows yet.
     pub has_created_table: bool,
     pub skips_next: bool,

@@ -21,7 +21,7 @@ use node_core::locks::{LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_locks::Mutex;
-use node_store_api::outbox::CHUNK_BYTES;
+use node_store_api::outbox::{CHUNK_BYTES, LOGGED_NAMES_PREFIX};
 use node_store_api::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, ReadMode, StoreError, StoreTxn, TxnOptions,
 };
@@ -35,9 +35,7 @@ use super::txn::EngineTxn;
 /// names, and the other holds the changes by name and key.
 const NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 1];
 const CHANGES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 2];
-/// The names of transactions with binary log events. Earlier releases, which would commit them unlogged, do not look here.
-const LOGGED_NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 3];
-/// Their events, by name and chunk number.
+/// The binary log events of the transactions under [`LOGGED_NAMES_PREFIX`], by name and chunk number.
 const EVENTS_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 4];
 /// Each change of a prepared transaction is stored as a row whose first byte gives the kind of change.
 /// `WRITTEN` is followed by the new value.

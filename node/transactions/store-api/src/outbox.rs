@@ -5,8 +5,9 @@ use node_binlog::{LogFile, TransactionHeader};
 use node_core::ids::VersionVector;
 use node_sql_types::error::SqlResult;
 
+use crate::keys::prefix_range;
 use crate::log_rows::{Index, corrupt_row};
-use crate::row_store::Key;
+use crate::row_store::{Key, KeyRange};
 
 /// The limit for the events of one transaction. Positions have 32 bits, and a file has up to 1 GiB before its last
 /// transaction.
@@ -14,6 +15,14 @@ pub const JOURNAL_BYTES_MAX: usize = 2 << 30;
 /// Events that are larger after compression are stored in chunks. That costs a row, but sequencing does not copy it.
 const INLINE_BYTES_MAX: usize = 640;
 pub const CHUNK_BYTES: usize = 128 << 10;
+/// Precedes the name of a prepared XA transaction that has events. The value is its [`TransactionHeader`]. Releases that
+/// would commit such a transaction unlogged do not look here.
+pub const LOGGED_NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 3];
+
+/// Returns the keys with [`LOGGED_NAMES_PREFIX`].
+pub fn prepared_headers_range() -> KeyRange {
+    prefix_range(LOGGED_NAMES_PREFIX.to_vec())
+}
 
 /// Identifies an entry, and sorts it after all entries that its transaction depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +81,12 @@ impl Entry {
         let stamp = Stamp { rank, process: id.try_get_u64()?, counter: id.try_get_u64()? };
         Ok(Self { key, stamp, floor: value.try_get_u64()?, record: Record::decode(&mut value)? })
     }
+}
+
+/// Returns a row of the outbox without its transaction's events.
+pub fn without_events(key: Key, value: Bytes) -> SqlResult<Bytes> {
+    let Entry { stamp, floor, record, .. } = Entry::decode((key, value)).map_err(corrupt_row)?;
+    Ok(rows(stamp, floor, record.header, &[]).pop().map(|(_, value)| value).unwrap_or_default())
 }
 
 /// A transaction in the outbox or in a page.

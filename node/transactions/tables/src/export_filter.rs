@@ -10,7 +10,8 @@ use bytes::Bytes;
 use node_core::dead_ranges::{DeadRanges, MARKER_PREFIX};
 use node_sql_types::error::SqlResult;
 use node_store_api::keys::{ROW_INDEX, index_prefix};
-use node_store_api::log_rows::is_log_key;
+use node_store_api::log_rows::{Index, is_log_key};
+use node_store_api::outbox::without_events;
 use node_store_api::row_store::KeyRange;
 
 use crate::catalog_rows::{
@@ -47,9 +48,16 @@ impl DroppedDataFilter {
         if self.dead.contains(key) {
             return Ok(None);
         }
-        // The binary log has deleted rows too, and a restored cluster starts a new one.
+        // The binary log's events have deleted rows too. A restored cluster needs only to know its transactions.
         if is_log_key(key) {
-            return Ok(None);
+            let is_in = |index: Index| key.starts_with(&index.key(&[]));
+            if is_in(Index::Outbox) {
+                return without_events(Bytes::copy_from_slice(key), value).map(Some);
+            }
+            return Ok([Index::Origin, Index::ClosedFiles, Index::Head]
+                .into_iter()
+                .any(is_in)
+                .then_some(value));
         }
         let id = u32::from_be_bytes([a, b, c, d]);
         if id == 0 {

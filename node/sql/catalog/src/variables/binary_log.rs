@@ -1,7 +1,7 @@
 //! The parameters that turn the binary log on, and the variables that show its state.
 
 use node_binlog::SourceId;
-use node_binlog_store::{LogSettings, LogStatus};
+use node_binlog_store::{LogSettings, LogStatus, default_server_id};
 use node_sql_types::types::Value;
 
 use super::GlobalVariables;
@@ -85,7 +85,7 @@ impl GlobalVariables {
     pub fn log_settings(&self, now: u32) -> LogSettings {
         let source = SourceId::parse(&self.value("server_uuid").text()).unwrap_or_default();
         // By default, `@@server_id` is the instance's number, which every cluster and most MySQL servers have too.
-        let server_id = self.log_parameters.read().server_id.unwrap_or_else(|| server_id_of(source));
+        let server_id = self.log_parameters.read().server_id.unwrap_or_else(|| default_server_id(source));
         LogSettings {
             source,
             server_id,

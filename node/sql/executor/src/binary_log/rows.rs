@@ -8,6 +8,7 @@ use node_sql_types::types::Value;
 use node_store_api::row_store::StoreTxn;
 use node_tables::definition::TableDef;
 
+use super::unique_time::with_unique_time;
 use crate::connection::QueryEngine;
 use crate::innodb_limits::check_row;
 use crate::rows::with_txn;
@@ -71,6 +72,7 @@ fn encode_change(
     let Some(origin) = super::origin(&session) else { return Ok(()) };
     let checks_foreign_keys = may_check_foreign_keys && session.variables.is_enabled("foreign_key_checks");
     let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
+    let origin = if session.variables.fixed_time().is_some() { origin } else { with_unique_time(origin) };
     drop(session);
     let has_full_metadata = has_full_metadata || engine.context.instance.variables.logs_column_names();
     new.map_or(Ok(()), |row| check_row(table, row))?;

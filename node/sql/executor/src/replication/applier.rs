@@ -4,7 +4,7 @@
 //! transaction is rolled back and a new applier starts from the stored progress. In the cluster's own log, each of
 //! them stays a transaction, with the source's server ID and GTID.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
@@ -12,8 +12,14 @@ use std::time::{Duration, Instant};
 use mysql_common::binlog::consts::EventFlags;
 use mysql_common::binlog::events::{Event, EventData, GtidEvent, QueryEvent, RowsEventData, TableMapEvent};
 use node_api::replication::{ApplierTask, LogCoordinates};
-use node_binlog::{Change, Gtid, GtidSet, Origin, ReplicatedTransaction, SourceIdentity, SourceStatement};
-use node_binlog_store::{LogSettings, Progress, TransactionFingerprint, add_unlogged_gtids, is_logging};
+use node_binlog::{
+    Change, Gtid, GtidSet, Origin, ReplicatedTransaction, SourceId, SourceIdentity, SourceStatement,
+    parse_file_name,
+};
+use node_binlog_store::{
+    Arrival, CommitMark, Lineage, LogSettings, Progress, Provenance, TransactionFingerprint,
+    add_unlogged_gtids, is_logging,
+};
 use node_error_codes::{ER_SLAVE_INCIDENT, ER_SLAVE_RELAY_LOG_READ_FAILURE};
 use node_locks::memory_budget;
 use node_sql_catalog::catalog::Catalog;
@@ -44,7 +50,7 @@ const CACHED_TABLES_MAX: usize = 4096;
 enum SkipReason {
     /// Its GTID has been applied, or it was made here and has come back.
     Known,
-    /// This volume was cloned with its changes, before it had a position and a GTID.
+    /// This volume was copied with its changes, but not with its GTID.
     Cloned,
     /// A user has asked to skip it.
     Requested,
@@ -56,6 +62,8 @@ struct SourceTransaction {
     identity: SourceIdentity,
     /// The connection is known only from the first statement.
     fingerprint: TransactionFingerprint,
+    /// Its time on the server that has made it, by which that server recognizes it.
+    original_micros: u64,
     times: TransactionTimes,
     has_begun: bool,
     skip_reason: Option<SkipReason>,
@@ -74,8 +82,14 @@ struct MappedTable {
 pub(super) struct Applier<'a> {
     session: &'a mut ApplierSession,
     stream: &'a SourceStream,
-    /// The server ID in this cluster's log when the applier started.
-    log_server_id: u32,
+    source_uuid: SourceId,
+    /// The server ID in the source's log, which is not the `@@server_id` of a Borealis instance.
+    source_log_server_id: u32,
+    lineage: Lineage,
+    /// The transactions' server IDs for which `lineage` is current, with the log's own ID and whether it was open.
+    lineage_read_for: HashSet<(u32, u32, bool)>,
+    /// The GTIDs of former identities that the volume has, but the progress lacks.
+    inherited_gtids: GtidSet,
     /// False until all instances can read a log with the source's server IDs and GTIDs.
     keeps_identity: bool,
     /// The GTIDs in the open commit that the log will not get.
@@ -104,9 +118,17 @@ fn statement_format_error() -> SqlError {
     unsupported_event("changes in statement format", "Set binlog_format to ROW on the source")
 }
 
-fn copy_statement(event: &Event, query: &QueryEvent<'_>, precedes_rows: bool) -> (Origin, SourceStatement) {
+/// The statement keeps the second in which it has started, and `original_micros` if that is in the same second.
+fn copy_statement(
+    event: &Event,
+    query: &QueryEvent<'_>,
+    original_micros: u64,
+    precedes_rows: bool,
+) -> (Origin, SourceStatement) {
     let header = event.header();
-    let origin = Origin { micros: u64::from(header.timestamp()) * 1_000_000, connection: query.thread_id() };
+    let start = u64::from(header.timestamp()) * 1_000_000;
+    let micros = if (start..start + 1_000_000).contains(&original_micros) { original_micros } else { start };
+    let origin = Origin { micros, connection: query.thread_id() };
     (origin, SourceStatement { flags: header.flags_raw() as u8, body: event.data().to_vec(), precedes_rows })
 }
 
@@ -125,7 +147,11 @@ impl<'a> Applier<'a> {
         unbatched: usize,
     ) -> Self {
         Self {
-            log_server_id: session.instance().variables.log_settings(0).server_id,
+            source_uuid: SourceId::parse(&stream.uuid).unwrap_or_default(),
+            source_log_server_id: 0,
+            lineage: Lineage::default(),
+            lineage_read_for: HashSet::new(),
+            inherited_gtids: GtidSet::default(),
             session,
             stream,
             keeps_identity: false,
@@ -261,11 +287,11 @@ impl<'a> Applier<'a> {
                 self.file = rotate.name().into_owned();
                 self.pass(rotate.position())
             }
-            Some(
-                EventData::FormatDescriptionEvent(_)
-                | EventData::PreviousGtidsEvent(_)
-                | EventData::StopEvent,
-            ) => self.pass(end),
+            Some(EventData::FormatDescriptionEvent(_)) => {
+                self.source_log_server_id = header.server_id();
+                self.pass(end)
+            }
+            Some(EventData::PreviousGtidsEvent(_) | EventData::StopEvent) => self.pass(end),
             // The source has left out the transactions before this position whose GTIDs are applied.
             Some(EventData::HeartbeatEvent) if self.transaction.is_none() => {
                 self.may_be_at_end = true;
@@ -308,19 +334,39 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Returns whether a transaction was made by this cluster.
-    fn is_own(&self, SourceIdentity { server_id, gtid }: SourceIdentity, own: &LogSettings) -> bool {
-        let variables = &self.session.instance().variables;
-        match gtid {
-            Some((source, _)) if source == own.source => true,
-            Some(_) if variables.requests_gtids() => false,
-            // A clone copies the parameter `server_id`, which then does not tell the two apart.
-            _ => {
-                (server_id == own.server_id || server_id == self.log_server_id)
-                    && u64::from(server_id) != self.stream.server_id
-                    && variables.is_binary_log_open()
-            }
+    /// Reads the volume's identities again if they may have changed, before a transaction with this server ID.
+    fn refresh_lineage(&mut self, server_id: u32, own: &LogSettings) -> SqlResult<()> {
+        let instance = self.session.instance();
+        let key = (server_id, own.server_id, instance.variables.is_binary_log_open());
+        if !self.lineage_read_for.contains(&key) {
+            self.lineage = instance.binary_log(self.session.kill().flag())?.lineage()?;
+            self.inherited_gtids = self.lineage.inherited_gtids(&self.progress.gtids);
+            self.lineage_read_for.retain(|known| (known.1, known.2) == (key.1, key.2));
+            self.lineage_read_for.insert(key);
         }
+        Ok(())
+    }
+
+    /// Decides at its first statement whether the volume has made a transaction itself, under any of its identities.
+    fn check_provenance(&mut self, transaction: &mut SourceTransaction, end: u64) -> SqlResult<()> {
+        let (instance, kill) = (self.session.instance(), self.session.kill());
+        let arrival = Arrival {
+            identity: transaction.identity,
+            mark: CommitMark(transaction.original_micros),
+            sender: (self.source_uuid, self.stream.server_id),
+            position: parse_file_name(&self.file).map(|file| (file, end)),
+            follows_origin: self.progress.follows_origin,
+            expects_gtids: instance.variables.requests_gtids(),
+        };
+        match self.lineage.provenance(&arrival, || instance.binary_log(kill.flag()))? {
+            Provenance::Foreign => {}
+            Provenance::Own => transaction.skip_reason = Some(SkipReason::Known),
+            Provenance::Inherited => transaction.skip_reason = Some(SkipReason::Cloned),
+            Provenance::Diverged if arrival.expects_gtids && arrival.identity.gtid.is_some() => {}
+            // No server has its ID any more. With the source's, it is not applied there again if the source follows us.
+            Provenance::Diverged => transaction.identity.server_id = self.source_log_server_id,
+        }
+        Ok(())
     }
 
     fn start_source_transaction(
@@ -355,13 +401,17 @@ impl<'a> Applier<'a> {
             || self.session.instance().host.all_instances_support_format(SOURCE_IDENTITY)?;
         let identity = SourceIdentity { server_id: event.header().server_id(), gtid };
         let own = self.session.instance().variables.log_settings(0);
-        let is_own = self.is_own(identity, &own);
+        self.refresh_lineage(identity.server_id, &own)?;
+        let is_own = gtid.is_some_and(|(source, number)| {
+            source == own.source || self.inherited_gtids.contains(source, number)
+        });
         let is_known =
             is_own || gtid.is_some_and(|(source, number)| self.progress.gtids.contains(source, number));
         self.transaction = Some(SourceTransaction {
             // The progress has only the GTIDs of other servers.
-            identity: SourceIdentity { gtid: gtid.filter(|(source, _)| *source != own.source), ..identity },
+            identity: SourceIdentity { gtid: gtid.filter(|_| !is_own), ..identity },
             fingerprint: TransactionFingerprint { micros, connection: 0, size: start.tx_length() },
+            original_micros: Some(times.original_commit).filter(|it| *it != 0).unwrap_or(micros),
             times,
             skip_reason: if is_known {
                 Some(SkipReason::Known)
@@ -406,7 +456,7 @@ impl<'a> Applier<'a> {
                     Some((origin, statement)) if self.session.with_txn(|txn, _| is_logging(txn))? => {
                         (origin, Some(statement))
                     }
-                    _ => (Origin { micros: transaction.fingerprint.micros, connection: 0 }, None),
+                    _ => (Origin { micros: transaction.original_micros, connection: 0 }, None),
                 };
                 let logged = ReplicatedTransaction { identity, statement, is_logged_if_empty };
                 self.session.with_txn(|txn, _| Ok(txn.log(origin, &Change::Replicated(&logged))?))?;
@@ -436,6 +486,8 @@ impl<'a> Applier<'a> {
             transaction.fingerprint.connection = query.thread_id();
             if self.progress.cloned.contains(&transaction.fingerprint) {
                 transaction.skip_reason = Some(SkipReason::Cloned);
+            } else if transaction.skip_reason.is_none() {
+                self.check_provenance(&mut transaction, end)?;
             }
             transaction.has_begun = text == b"BEGIN" || text.starts_with(b"XA START");
         }
@@ -444,7 +496,7 @@ impl<'a> Applier<'a> {
             text.strip_suffix(b" START TRANSACTION").filter(|text| text.starts_with(b"CREATE TABLE"));
         // The log needs the table even if its rows are skipped.
         if definition.is_some() && (!is_skipped || self.progress.has_created_table) {
-            transaction.definition = Some(copy_statement(event, query, true));
+            transaction.definition = Some(copy_statement(event, query, transaction.original_micros, true));
         }
         self.transaction = Some(transaction);
         match text {
@@ -481,14 +533,15 @@ impl<'a> Applier<'a> {
         end: Option<u64>,
     ) -> SqlResult<()> {
         self.commit()?;
-        let (identity, micros) = self.current().map(|it| (it.identity, it.fingerprint.micros))?;
+        let (identity, micros, original_micros) =
+            self.current().map(|it| (it.identity, it.fingerprint.micros, it.original_micros))?;
         self.publish_lag(self.stream.age(micros));
         self.publish_task(Arc::new(ApplierTask::Statement(first_words(text))));
         let logging = match end {
             _ if !self.keeps_identity => SourceDdlLogging::AsOwn,
             None => SourceDdlLogging::WithRows,
             Some(_) => {
-                let (origin, statement) = copy_statement(event, query, false);
+                let (origin, statement) = copy_statement(event, query, original_micros, false);
                 let copy =
                     ReplicatedTransaction { identity, statement: Some(statement), is_logged_if_empty: false };
                 SourceDdlLogging::Copied(origin, copy)

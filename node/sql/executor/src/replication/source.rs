@@ -157,7 +157,7 @@ impl SourceStream {
         ))?;
         let request = BinlogRequest::new(instance.variables.log_settings(0).server_id.max(1));
         let request = if record.uses_gtids {
-            let executed = progress.gtids.union(&instance.binary_log(Default::default())?.own_gtids()?);
+            let executed = instance.binary_log(Default::default())?.contained_gtids(&progress.gtids)?;
             let sids = executed.sources().map(|(source, ranges)| {
                 let intervals = ranges.iter().map(|range| GnoInterval::new(range.start, range.end));
                 Sid::new(source.0.to_be_bytes()).with_intervals(intervals.collect())

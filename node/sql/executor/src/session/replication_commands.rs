@@ -195,6 +195,7 @@ impl LockedState<'_> {
                     .ok_or_else(|| refusal("This cluster is not a clone of a cluster with a binary log"))?;
                 progress.applied = LogCoordinates { file: file_name(origin.file), position: origin.position };
                 (progress.source_uuid, progress.cloned) = (origin.source.to_string(), origin.included);
+                progress.follows_origin = true;
                 if let Some(gtids) = &origin.gtids {
                     progress.gtids = progress.gtids.union(gtids);
                     log.continue_history_of_origin(self.txn, self.wait)?;
@@ -270,6 +271,7 @@ impl LockedState<'_> {
         }
         if (record.side, record.phase) == (Side::Green, Phase::Promoted) {
             self.set_source(None);
+            self.instance.binary_log(Default::default())?.record_origin_as_applied(self.txn)?;
             skip_runs_until(self.txn, (record.fenced_ms / 1000) as i64)?;
         }
         Deployment::write(record, self.txn, self.instance)
