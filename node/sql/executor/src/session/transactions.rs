@@ -2,7 +2,7 @@
 
 use node_sql_catalog::session::xa::XaBranch;
 use node_sql_parser::ast::Transaction;
-use node_sql_types::error::{NO_EFFECT_WARNING, SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::isolation::IsolationLevel;
 use node_store_api::row_store::Savepoint;
 use serde::{Deserialize, Serialize};
@@ -72,8 +72,9 @@ impl Session {
                     end(self)?;
                 }
                 if *release {
-                    let text = "RELEASE has no effect: the connection stays open";
-                    self.context.session.lock().add_warnings(&[SqlError::new(NO_EFFECT_WARNING, text)]);
+                    // A session that kills itself still sends the statement's response.
+                    let connection = self.context.session.lock().connection_id;
+                    self.context.instance.host.kill(connection, true);
                 }
             }
             Transaction::Savepoint(name) => self.savepoint(name)?,

@@ -414,12 +414,3 @@ fn a_child_waits_for_a_parent_that_is_not_committed() {
     waiting.join().expect("it goes on");
     assert_eq!(a.error("DELETE FROM t WHERE id = 5").0, 1451);
 }
-
-#[test]
-fn release_warns_that_the_connection_stays_open() {
-    let mut client = TestServer::new().client();
-    for statement in ["COMMIT RELEASE", "ROLLBACK RELEASE"] {
-        client.run(statement);
-        assert!(client.rows("SHOW WARNINGS").contains("RELEASE has no effect"), "{statement}");
-    }
-}
