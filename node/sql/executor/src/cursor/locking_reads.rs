@@ -14,8 +14,6 @@ use crate::virtual_table::{SessionTxnState, VirtualTableModule};
 
 /// A scan locks this many rows one at a time, so that it holds no locks beyond a row that it waits for.
 const UNBATCHED_ROWS: usize = 8;
-/// A scan that a LIMIT may end locks at most one row ahead for this many rows that it has examined.
-const EXAMINED_ROWS_PER_ROW_AHEAD: usize = 16;
 
 /// The state of a scan that locks rows.
 #[derive(Default)]
@@ -117,11 +115,10 @@ impl TableScan {
 
     /// Returns the size of the next batch, which locks all of its rows and gaps before SQLite examines the first.
     fn locking_batch_rows(&self) -> usize {
-        // SKIP LOCKED must not hide unused rows from other workers.
-        if self.examined_rows < UNBATCHED_ROWS || self.module.access.skips_locked_rows() {
+        // A scan that a LIMIT may end, or that skips locked rows, must not hide unused rows from other workers.
+        if self.examined_rows < UNBATCHED_ROWS || self.may_end_early || self.module.access.skips_locked_rows()
+        {
             1
-        } else if self.may_end_early {
-            (self.examined_rows / EXAMINED_ROWS_PER_ROW_AHEAD).clamp(1, self.batch)
         } else {
             self.examined_rows.min(self.batch)
         }

@@ -32,6 +32,26 @@ fn limit_with_an_unindexed_filter_locks_no_later_rows() {
 }
 
 #[test]
+fn long_scan_with_a_limit_locks_no_later_rows() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE job (id INT PRIMARY KEY, state INT NOT NULL)");
+    let rows: Vec<String> = (1..=200).map(|id| format!("({id}, {})", id / 190)).collect();
+    a.run(&format!("INSERT INTO job VALUES {}", rows.join(", ")));
+    for last in 190..200 {
+        a.run(&format!(
+            "BEGIN; SELECT id FROM job WHERE state = 1 ORDER BY id LIMIT {} FOR UPDATE",
+            last - 189
+        ));
+        assert_eq!(
+            b.rows("SELECT id FROM job ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED"),
+            (last + 1).to_string()
+        );
+        a.run("ROLLBACK");
+    }
+}
+
+#[test]
 fn limited_change_of_a_small_table_reads_the_index_that_gives_its_order() {
     let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
