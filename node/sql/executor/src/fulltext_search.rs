@@ -17,7 +17,7 @@ use node_sql_catalog::schema::fulltext_search::{CachedRowCount, FulltextSearch};
 use node_sql_parser::ast::FulltextSearchMode;
 use node_sql_types::collation::CollationRule;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_store_api::keys::{index_prefix, key_after, prefix_range};
+use node_store_api::keys::{KEY_PREFIX_LEN, index_prefix, key_after, prefix_range};
 use node_store_api::row_store::{Key, KeyRange, ReadMode};
 use node_tables::definition::{IndexDef, TableDef};
 use node_tables::encoding::decode_row;
@@ -74,10 +74,18 @@ pub(crate) fn run_search(
         _ => parse_natural_language(text, searching.index.tokenizer),
     };
     searching.evaluate_terms(&terms)?;
+    searching.remove_uncommitted_rows()?;
     if search.mode == FulltextSearchMode::Expanded {
         searching.expand_query()?;
+        searching.remove_uncommitted_rows()?;
     }
     searching.compute_relevance()
+}
+
+/// Returns the key of the entry that every row has in a FULLTEXT index.
+pub(crate) fn row_entry_key(table: &TableDef, index: &IndexDef, row_key: &Key) -> Key {
+    let suffix = row_key.get(KEY_PREFIX_LEN..).unwrap_or_default();
+    [&index_prefix(table.id, index.id)[..], &[ROW_ENTRY_TAG], suffix].concat().into()
 }
 
 /// Statistics of one searched word.
@@ -137,6 +145,20 @@ impl FulltextSearchExecutor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Removes the rows whose indexed text the transaction has written. InnoDB indexes that text at the commit, and
+    /// MyISAM at once.
+    fn remove_uncommitted_rows(&mut self) -> SqlResult<()> {
+        let (table, found) = (&self.table, &mut self.found);
+        with_txn(&self.engine.slot, |txn| {
+            if !table.has_other_engine && txn.has_written_table(table.id) {
+                for index in table.indexes.iter().filter(|index| index.fulltext) {
+                    found.retain(|key, _| !txn.has_written(&row_entry_key(table, index, key)));
+                }
+            }
+            Ok(())
+        })
     }
 
     fn evaluate_term(&mut self, sign: BooleanOperator, part: &SearchTerm) -> SqlResult<()> {

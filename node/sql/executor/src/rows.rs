@@ -20,6 +20,7 @@ use crate::access_path::ROWS_BY_HIDDEN_KEY;
 use crate::auto_increment::{largest_used_value, record_removed_value};
 use crate::binary_log::log_row;
 use crate::connection::QueryEngine;
+use crate::fulltext_search::row_entry_key;
 use crate::virtual_table::SharedTxnState;
 
 /// A duplicate key violation.
@@ -202,6 +203,12 @@ impl RowWriter<'_> {
             let before =
                 old.map_or_else(Vec::new, |(old_key, old)| index_entries(self.table, index, old, old_key));
             let changes = EntryChanges::between(before, self.entries(index, row, &key)?, is_new_key);
+            if index.fulltext && !is_new_key {
+                // This write tells the transaction's searches that the row's text is not committed.
+                non_unique
+                    .added
+                    .push(IndexEntry { key: row_entry_key(self.table, index, &key), unique: false });
+            }
             if !index.unique {
                 non_unique.removed.extend(changes.removed);
                 non_unique.added.extend(changes.added);

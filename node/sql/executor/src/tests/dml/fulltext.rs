@@ -53,7 +53,7 @@ fn fulltext_index_is_updated_with_every_row_change() {
     let mut client = posts(&server);
     let entries = server.store.count(&index_range(16, 2));
     client.run("BEGIN; UPDATE posts SET title = 'apple pie' WHERE id = 1; DELETE FROM posts WHERE id = 7");
-    assert_eq!(client.rows("SELECT id FROM posts WHERE MATCH (title, body) AGAINST ('pie dbms')"), "1");
+    assert_eq!(client.rows("SELECT id FROM posts WHERE MATCH (title, body) AGAINST ('pie dbms')"), "");
     client.run("ROLLBACK; UPDATE posts SET id = 9 WHERE id = 7");
     assert_eq!(client.rows("SELECT id FROM posts WHERE MATCH (title, body) AGAINST ('pie')"), "9");
     assert_eq!(server.store.count(&index_range(16, 2)), entries);
