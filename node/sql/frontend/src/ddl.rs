@@ -409,11 +409,11 @@ impl Binder<'_> {
                 }
                 AlterItem::Convert(_) => actions.push(AlterAction::Collation(collation)),
                 AlterItem::OrderBy(columns) => {
-                    // Rows are always stored in key order, so ORDER BY is only validated.
-                    let unknown = columns.iter().find(|column| table.column(column).is_none());
+                    let unknown = columns.iter().find(|column| table.column(&column.name).is_none());
                     if let Some(unknown) = unknown.filter(|_| table.primary().is_none()) {
-                        return Err(SqlError::unknown_column(unknown, Clause::OrderBy));
+                        return Err(SqlError::unknown_column(&unknown.name, Clause::OrderBy));
                     }
+                    actions.extend((table.id != 0).then_some(AlterAction::OrderBy(columns)));
                 }
                 AlterItem::SetDefault(column, written) => {
                     let mut altered = existing_column(&table, &column)?;

@@ -24,6 +24,7 @@ use super::collation_weights::check_weights_before_publishing;
 use super::foreign_keys::{check_cascades, references_table, renames_any_column};
 use super::key_columns::{check_added_fulltext_indexes, check_constraints_allow_actions};
 use super::partitions::{delete_partition_rows, deleted_rows_condition, needs_row_validation};
+use super::rebuild::requested_order;
 use crate::auto_increment;
 use crate::connection::with_translate_context;
 use crate::dml::current_time;
@@ -119,8 +120,9 @@ impl<'s, 'a> AlterSteps<'s, 'a> {
                 // An earlier release has accepted the rows, even if a constraint's expression now has another result.
                 target.checks.clear();
             }
-            self.copied_rows +=
-                executor.copy_rows(old, &target, self.copying.unwrap_or(AllowedZeroDates::ALL))?;
+            let (zeros, order) =
+                (self.copying.unwrap_or(AllowedZeroDates::ALL), requested_order(&request.parts, new));
+            self.copied_rows += executor.copy_rows(old, &target, zeros, order)?;
         }
         if request.partitions.is_some_and(needs_row_validation) {
             executor.check_rows_have_partitions(new)?;
@@ -220,7 +222,9 @@ impl DdlExecutor<'_> {
             self.check_existing_unique_parent_keys(&table, &draft)?;
         }
         let replaced = table.columns.iter().any(|column| is_column_replaced(&column.name, &request.parts));
-        let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));
+        let needs_rebuild = replaced
+            || !requested_order(&request.parts, &draft).is_empty()
+            || request.parts.iter().any(|action| requires_rebuild(&table, action));
         let children = self.children_of(&table)?;
         let alteration = Alteration {
             old: &table,

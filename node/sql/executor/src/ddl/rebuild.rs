@@ -3,12 +3,13 @@
 
 mod charset_differences;
 mod mysql_equivalence;
+mod row_order;
 
 use std::sync::Arc;
 
 use node_error_codes::ER_INVALID_USE_OF_NULL;
-use node_schema_change::RowBatches;
 use node_sql_catalog::plan::Query;
+use node_sql_parser::ast::SortColumn;
 use node_sql_types::charset::Charset;
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::schema::{ColumnDef, ColumnDefault};
@@ -21,7 +22,9 @@ use node_tables::column_conversion::{
 use node_tables::definition::TableDef;
 use node_tables::encoding::decode_row;
 
-use self::mysql_equivalence::{RebuildComparison, numbering_index};
+use self::mysql_equivalence::RebuildComparison;
+use self::row_order::RemainingRows;
+pub(super) use self::row_order::requested_order;
 use super::DdlExecutor;
 use super::check_table::is_valid_for_type;
 use crate::dml::{current_time, row_in_time_zone};
@@ -41,6 +44,7 @@ impl DdlExecutor<'_> {
         old: &TableDef,
         new: &TableDef,
         zeros: AllowedZeroDates,
+        order: &[SortColumn],
     ) -> SqlResult<u64> {
         // Match columns by id, which survives a rename.
         let source = |column: &ColumnDef| old.columns.iter().position(|before| before.id == column.id);
@@ -52,17 +56,14 @@ impl DdlExecutor<'_> {
             .map(|column| self.plan_type_change(old, column))
             .collect::<SqlResult<Vec<_>>>()?;
         let rules = RowExpressions::for_table(new, self.engine, self.catalog)?;
-        let mut position = numbering_index(old, new).map_or_else(
-            || RowBatches::of_table(old.id),
-            |index| RowBatches::in_index_order(old.id, index.id),
-        );
+        let mut remaining = RemainingRows::new(&self.catalog_session(), (old, new), order)?;
         let (mut number, mut comparison) = (0, RebuildComparison::new(old, new, &sources, self.strict));
         let zero_is_a_value = {
             let session = self.engine.context.session.lock();
             session.variables.sql_mode().contains(SqlMode::NO_AUTO_VALUE_ON_ZERO)
         };
         let mut largest = new.auto_increment.map_or(0, |next| i128::from(next.saturating_sub(1)));
-        while let Some(rows) = self.catalog_session().read_batch(&mut position)? {
+        while let Some(rows) = remaining.read_batch(&self.catalog_session())? {
             let mut converted = Vec::with_capacity(rows.len());
             for (_, row) in rows {
                 number += 1;

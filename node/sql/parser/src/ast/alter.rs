@@ -59,6 +59,13 @@ pub enum PartitionChange {
     Rebuild,
 }
 
+/// A column of ALTER TABLE … ORDER BY.
+#[derive(Clone, Debug)]
+pub struct SortColumn {
+    pub name: String,
+    pub descending: bool,
+}
+
 /// One clause of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub enum AlterAction {
@@ -133,6 +140,8 @@ pub enum AlterAction {
     Algorithm(&'static str),
     /// The uppercase value of `LOCK =`.
     LockOption(&'static str),
+    /// `ORDER BY`: rebuilds a table without a key with its rows in this order.
+    OrderBy(Vec<SortColumn>),
     /// `FORCE`: rebuilds the table.
     Force,
     /// A clause that has no effect here, such as `ENABLE KEYS`.

@@ -179,7 +179,7 @@ pub enum AlterItem {
     /// CONVERT TO CHARACTER SET.
     Convert(CollationSpec),
     /// ORDER BY, which is accepted but does not reorder rows.
-    OrderBy(Vec<String>),
+    OrderBy(Vec<super::SortColumn>),
     /// An action that can be planned without looking at the table's current definition.
     Action(AlterAction),
 }

@@ -8,7 +8,7 @@ use super::ddl::VISIBILITY;
 use super::replica_text::Rewrite;
 use crate::ast::{
     AlterAction, AlterItem, CollationSpec, ColumnPosition, Command, DdlCommand, PartitionChange,
-    QualifiedName, ReplicationRequest, Statement, TableElement, ViewOrProgramOptions,
+    QualifiedName, ReplicationRequest, SortColumn, Statement, TableElement, ViewOrProgramOptions,
 };
 use crate::lexer::TokenKind;
 
@@ -172,8 +172,9 @@ impl Parser<'_> {
             self.facts.orders_rows = true;
             let mut columns = Vec::new();
             loop {
-                columns.push(self.parse_column_name()?.1);
-                self.skip_any_keyword(&["ASC", "DESC"]);
+                let name = self.parse_column_name()?.1;
+                let descending = self.skip_one_of(&[("ASC", false), ("DESC", true)]).unwrap_or(false);
+                columns.push(SortColumn { name, descending });
                 if !self.is_op(",")
                     || self.is_any_keyword_at(1, ALTER_ACTION_KEYWORDS)
                     || self.is_table_option_at(1)

@@ -12,7 +12,7 @@ use crate::binary_log::CopiedRows;
 
 /// Returns the indexes that InnoDB may cluster the table by. It takes the first in an order that depends on the
 /// table's history.
-fn clustering_candidates(table: &TableDef) -> Vec<&IndexDef> {
+pub(super) fn clustering_candidates(table: &TableDef) -> Vec<&IndexDef> {
     if let Some(primary) = table.primary() {
         return vec![primary];
     }
