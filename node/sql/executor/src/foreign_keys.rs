@@ -72,6 +72,43 @@ fn row_referenced_error(child: &ReferencingForeignKey) -> SqlError {
     )
 }
 
+/// Refuses ENUM and SET values that the other table's columns number differently. MySQL's foreign keys compare the
+/// numbers, and those of Borealis compare the members.
+fn check_member_numbers(
+    values: &[Value],
+    (table, columns): (&TableDef, &[usize]),
+    (other, other_columns): (&TableDef, &[usize]),
+) -> SqlResult<()> {
+    use ColumnType::{Enum, Set};
+    for ((value, column), other_column) in values.iter().zip(columns).zip(other_columns) {
+        let ty = &table.columns[*column].ty;
+        let (
+            Enum { labels, .. } | Set { labels, .. },
+            Enum { labels: others, .. } | Set { labels: others, .. },
+        ) = (ty, &other.columns[*other_column].ty)
+        else {
+            continue;
+        };
+        let differs = |member: &str| {
+            let at = labels.iter().position(|label| label == member);
+            at.is_some_and(|at| match others.get(at) {
+                Some(other) => other != member,
+                None => others.iter().any(|other| other == member),
+            })
+        };
+        let text = value.text();
+        if !value.is_null()
+            && if matches!(ty, Set { .. }) { text.split(',').any(differs) } else { differs(&text) }
+        {
+            return Err(SqlError::unsupported(format!(
+                "a foreign key between `{}` and `{}`, whose columns have the value '{text}' at different positions",
+                table.name, other.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Returns an index that starts with these columns, in this order.
 pub(crate) fn find_supporting_index<'t>(table: &'t TableDef, columns: &[usize]) -> Option<&'t IndexDef> {
     table.indexes.iter().find(|index| index.supports_foreign_key(columns))
@@ -291,8 +328,9 @@ impl DmlExecutor<'_> {
             let parent =
                 self.catalog.permanent_table(&key.parent_database, &key.parent_table)?.ok_or_else(missing)?;
             self.engine.lock_table(&parent, MetadataLockMode::Read)?;
-            let index = find_supporting_index(&parent, &column_ordinals(&parent, &key.parent_columns))
-                .ok_or_else(missing)?;
+            let referenced = column_ordinals(&parent, &key.parent_columns);
+            let index = find_supporting_index(&parent, &referenced).ok_or_else(missing)?;
+            check_member_numbers(&values, (table, &columns), (&parent, &referenced))?;
             // A rebuild of the parent table gives its rows new keys. This transaction checks only the old
             // key, so it would not conflict with another writer that deletes the parent row under the new
             // key. It must therefore commit before the rebuild begins, or wait until the rebuild has ended.
@@ -349,6 +387,11 @@ impl DmlExecutor<'_> {
             // Without checks, the seal only keeps a concurrent child from following this change in the binary log.
             if !self.foreign_key_checks {
                 continue;
+            }
+            let referencing = column_ordinals(&child.table, &key.columns);
+            let cascaded = after.iter().filter(|_| key.on_update == "CASCADE");
+            for values in cascaded.chain([&before]) {
+                check_member_numbers(values, (table, &parents), (&child.table, &referencing))?;
             }
             let action = if new.is_some() { &key.on_update } else { &key.on_delete };
             // InnoDB still finds a deleted row as its own child.
