@@ -45,6 +45,9 @@ use crate::session::user_variable_type::UserVariable;
 use crate::status::StatusCounters;
 use crate::variables::{AssignedValue, GlobalVariables, SessionVariables};
 
+/// Stands for the number of rows that an OFFSET has skipped if no row has followed them.
+pub const UNKNOWN_FOUND_ROWS: u64 = u64::MAX;
+
 /// A row of SHOW PROCESSLIST.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessInfo {
@@ -353,7 +356,7 @@ pub struct SessionState {
     pub statement: StatementState,
     /// The value of ROW_COUNT().
     pub row_count: i64,
-    /// The value of FOUND_ROWS().
+    /// The value of FOUND_ROWS(), or [`UNKNOWN_FOUND_ROWS`].
     pub found_rows: u64,
     /// Conditions for SHOW WARNINGS, from the last statement that raised any.
     pub warnings: Vec<Warning>,

@@ -160,6 +160,8 @@ pub struct Query {
     /// For SQL_CALC_FOUND_ROWS with LIMIT: the query produces all rows, and only this range of them is sent
     /// to the client.
     pub page: Option<LimitOffset>,
+    /// The outermost OFFSET in `sql`, whose rows count for FOUND_ROWS().
+    pub offset: Option<BindParameterSource>,
     /// Whether the query calls stored functions, which may read and write tables.
     pub calls_stored_functions: bool,
     /// The limit from a MAX_EXECUTION_TIME optimizer hint.
@@ -422,7 +424,16 @@ pub enum InsertSource {
     /// `SELECT`: one result column per target column.
     Select(Query),
     /// `LOAD DATA`: the fields of each input row are bound as parameters of `row`.
-    File { format: Box<LoadDataFormat>, fields: Vec<Option<usize>>, row: InsertRow },
+    File { format: Box<LoadDataFormat>, fields: Vec<LoadDataField>, row: InsertRow },
+}
+
+/// What receives a field of LOAD DATA.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoadDataField {
+    /// The column at this position.
+    Column(usize),
+    /// A user variable, `@name`.
+    Variable(String),
 }
 
 /// A row of VALUES: one cell per target column.

@@ -29,6 +29,7 @@ use node_sql_types::types::{ColumnMeta, Value};
 use self::assignments::Conversions;
 use crate::connection::BindValues;
 use crate::diagnostics::get_diagnostics;
+use crate::found_rows::found_rows;
 use crate::spill::row_buffer::{RowBuffer, RowBufferReader};
 
 /// Maximum call depth. Each call uses some of the thread's stack.
@@ -524,7 +525,8 @@ impl<'p> Interpreter<'p, '_> {
             };
             let mut work = RowBuffer::default();
             let count = run.runner.read(query, bind_locals(run.locals), &mut |row| work.push(0, &[], row))?;
-            run.runner.context().session.lock().found_rows = count;
+            run.runner.context().session.lock().found_rows =
+                found_rows(query, bind_locals(run.locals), count);
             run.cursors[cursor] = Some(OpenCursor {
                 columns: query.columns.iter().cloned().collect(),
                 rows: work.into_reader(),

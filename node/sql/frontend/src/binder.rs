@@ -8,7 +8,7 @@ use node_sql_catalog::plan::{
     BindParameterSource, ExplainTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableReference,
 };
 use node_sql_functions::OperandInfo;
-use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, LockedTable, QualifiedName, TableRefId};
+use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, Limit, LockedTable, QualifiedName, TableRefId};
 use node_sql_parser::identifiers::canonical_database;
 use node_sql_parser::stored_program::LocalVariable;
 use node_sql_types::accounts::Privileges;
@@ -61,6 +61,8 @@ pub(crate) struct ViewBaseTableMapping {
     pub(crate) bases: Vec<Arc<TableDef>>,
     /// For each view column, the index of its base table and its ordinal in that table.
     pub(crate) columns: Vec<Option<(usize, usize)>>,
+    /// For each view column, the base columns from which it is computed.
+    pub(crate) operands: Vec<Vec<(usize, usize)>>,
     /// The underlying views that have a CHECK OPTION.
     pub(crate) check_option_views: Vec<Arc<TableDef>>,
 }
@@ -128,6 +130,8 @@ pub(crate) struct BindInput<'a> {
     pub(crate) text: Cow<'a, str>,
     /// Whether the statement comes from a client, not from a stored program or a table definition.
     pub(crate) is_client_statement: bool,
+    /// The LIMIT of a single SELECT with SQL_CALC_FOUND_ROWS, which the executor applies.
+    pub(crate) page: Option<Limit>,
     /// The local variables of the enclosing stored program.
     pub(crate) locals: Arc<Vec<LocalVariable>>,
     /// Inside a trigger: the trigger's table.
@@ -150,6 +154,7 @@ impl<'a> Binder<'a> {
             input: BindInput {
                 text: Cow::Borrowed(text),
                 is_client_statement: false,
+                page: None,
                 locals: Arc::default(),
                 trigger_table: None,
                 assigned_type: None,
@@ -279,6 +284,7 @@ impl<'a> Binder<'a> {
             locking,
             has_limit: self.output.has_limit,
             page: None,
+            offset: None,
             calls_stored_functions: self.output.calls_functions,
             time_limit: None,
             require_index_tables: Vec::new(),

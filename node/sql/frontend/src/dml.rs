@@ -114,6 +114,7 @@ impl Binder<'_> {
                         source_columns.iter().map(|column| SelectListItem::Expr(column.clone(), None)),
                     );
                 }
+                let (page, offset) = self.extract_counted_limit(&mut query)?;
                 let mut rows = self.bind_query(&query, assignment::inserted_query_options(&query))?;
                 if rows.columns.len() != columns.len() + source_columns.len() {
                     return Err(SqlError::column_count(1));
@@ -121,7 +122,7 @@ impl Binder<'_> {
                 let types: Vec<&ColumnType> = columns.iter().map(|c| &table.columns[*c].ty).collect();
                 let sql = self.coerce_rows_for_assignment(&query, &mut rows, &types);
                 rows.columns.truncate(columns.len());
-                InsertSource::Select(self.finish_query(&sql, rows.columns))
+                InsertSource::Select(Query { page, offset, ..self.finish_query(&sql, rows.columns) })
             }
             InsertValues::File(file) if !file.local => return Err(SqlError::secure_file_priv_denied()),
             InsertValues::File(file) => {
@@ -520,8 +521,11 @@ impl Binder<'_> {
     ) -> SqlResult<Statement> {
         let with = self.bind_with_clause(&rows.with)?;
         self.check_view_is_updatable(&rows.tables, "DELETE")?;
-        let changed = self.resolve_delete_targets(&rows.tables, names)?;
+        let mut changed = self.resolve_delete_targets(&rows.tables, names)?;
         let (from, ()) = self.bind_dml_clauses(rows, changed.clone(), "DELETE", false, |_| Ok(()))?;
+        if changed.len() > 1 {
+            self.sort_delete_targets(rows, &mut changed);
+        }
         let scope = self.scopes.pop().unwrap_or_default();
         let keyed = self.tables_checked_by_safe_updates(rows, &scope)?;
         let (mut list, mut targets) = (Vec::new(), Vec::new());

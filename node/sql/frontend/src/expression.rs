@@ -63,7 +63,9 @@ impl Binder<'_> {
     }
 
     fn bind_expr_as(&mut self, expr: &Expr, usage: Usage) -> SqlResult<TypedExpr> {
-        if let Some(value) = self.parameters.take_early_operand(expr) {
+        let substitute = self.scope().substitutes.iter().find(|(known, _)| known == expr);
+        let substitute = substitute.map(|(_, value)| value.clone());
+        if let Some(value) = self.parameters.take_early_operand(expr).or(substitute) {
             self.operands.push(value.operand_properties());
             return Ok(value);
         }

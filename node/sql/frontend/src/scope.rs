@@ -57,6 +57,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) origin_flags: Option<u16>,
     /// The index of the column's base table in `bases`, and its ordinal in that table.
     pub(crate) base: Option<(usize, usize)>,
+    /// For a computed column of a view that is changed: the `base` of each column that it reads.
+    pub(crate) operands: Vec<(usize, usize)>,
 }
 
 impl ScopeColumn {
@@ -75,6 +77,7 @@ impl ScopeColumn {
             length: None,
             origin_flags: None,
             base: None,
+            operands: Vec::new(),
         }
     }
 }
@@ -274,6 +277,10 @@ pub(crate) struct Scope {
     pub(crate) locked_tables: Vec<String>,
     /// Whether a join is in parentheses, inside which SQLite does not expose hidden columns such as row keys.
     pub(crate) has_nested_join: bool,
+    /// Whether the rows have moved into a sorting subquery.
+    pub(crate) reads_sorted_rows: bool,
+    /// Expressions whose values are already known: the aggregates of sorted rows, and the assigned targets of INTO.
+    pub(crate) substitutes: Vec<(Expr, TypedExpr)>,
     /// The local and UTC values of the TIMESTAMP columns, once the rows have moved into a sorting subquery.
     pub(crate) sorted_timestamps: Vec<(Sql, Sql)>,
     pub(crate) has_aggregates: bool,

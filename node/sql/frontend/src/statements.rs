@@ -227,11 +227,16 @@ impl Binder<'_> {
 
     /// Binds a top-level SELECT, with or without INTO.
     fn bind_select_statement(&mut self, mut query: AstQuery) -> SqlResult<Statement> {
-        let page = self.extract_calc_found_rows_limit(&mut query)?;
+        let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
+        if query.limit.is_none() && select_limit < i64::MAX && self.input.is_client_statement {
+            let count = Expr::synthetic(ExprKind::Int(select_limit.unsigned_abs()));
+            query.limit = Some(Limit { count, offset: None });
+        }
+        let (page, offset) = self.extract_counted_limit(&mut query)?;
         let variables = &self.ctx.session.variables;
         let limited = variables.get_int("sql_big_selects") == 0;
         let examined_max = limited.then(|| variables.get_int("max_join_size").unsigned_abs());
-        let planned = Query { page, max_examined_rows: examined_max, ..self.plan_query(&query)? };
+        let planned = Query { page, offset, max_examined_rows: examined_max, ..self.plan_query(&query)? };
         if query.into.is_empty() {
             return Ok(Statement::Query(planned));
         }
@@ -378,17 +383,12 @@ impl Binder<'_> {
         }
     }
 
-    /// Removes the LIMIT from a SQL_CALC_FOUND_ROWS query and returns it, so that the executor can count all
-    /// rows before applying it. A client's query without LIMIT gets one from `sql_select_limit`.
-    fn extract_calc_found_rows_limit(&mut self, query: &mut AstQuery) -> SqlResult<Option<LimitOffset>> {
-        let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
-        if query.limit.is_none() && select_limit < i64::MAX && self.input.is_client_statement {
-            let count = Expr::synthetic(ExprKind::Int(select_limit.unsigned_abs()));
-            query.limit = Some(Limit { count, offset: None });
-        }
-        let Some(limit) = query.limit.take_if(|_| calculates_found_rows(&query.body)) else {
-            return Ok(None);
-        };
+    /// Returns [`Query::page`] and [`Query::offset`]. The LIMIT of a query with SQL_CALC_FOUND_ROWS is removed, so that
+    /// the executor can count all rows before applying it.
+    pub(crate) fn extract_counted_limit(
+        &mut self,
+        query: &mut AstQuery,
+    ) -> SqlResult<(Option<LimitOffset>, Option<BindParameterSource>)> {
         let bind = |value: &Expr| match &value.kind {
             ExprKind::Param(number) => Ok(BindParameterSource::Parameter(*number)),
             ExprKind::Int(number) => Ok(BindParameterSource::Constant(Value::UInt(*number))),
@@ -398,10 +398,14 @@ impl Binder<'_> {
                 .ok_or_else(|| SqlError::undeclared_variable(name)),
             _ => Err(SqlError::syntax(&self.source_text(value), 1)),
         };
-        Ok(Some(LimitOffset {
-            count: bind(&limit.count)?,
-            offset: limit.offset.as_ref().map(bind).transpose()?,
-        }))
+        let Some(limit) = query.limit.take_if(|_| calculates_found_rows(&query.body)) else {
+            let offset = query.without_parentheses().limit.as_ref().and_then(|limit| limit.offset.as_ref());
+            return Ok((None, offset.map(bind).transpose()?));
+        };
+        let page =
+            LimitOffset { count: bind(&limit.count)?, offset: limit.offset.as_ref().map(bind).transpose()? };
+        self.input.page = matches!(query.body, QueryBody::Select(_)).then_some(limit);
+        Ok((Some(page), None))
     }
 
     pub(crate) fn plan_query(&mut self, query: &AstQuery) -> SqlResult<Query> {

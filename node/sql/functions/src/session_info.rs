@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_error_codes::{ER_TRUNCATED_WRONG_VALUE_FOR_FIELD, ER_WRONG_ARGUMENTS};
-use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::context::{SessionContext, UNKNOWN_FOUND_ROWS};
 use node_sql_catalog::log_position::is_position_variable;
 use node_sql_catalog::session::user_variable_type::UserVariableType;
 use node_sql_types::accounts::AccountName;
@@ -34,8 +34,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("database schema() system? 34, session", |_, ctx| {
         Ok(ctx.session.lock().database.clone().into())
     }),
-    function("found_rows() int!, session, not in defaults", |_, ctx| {
-        Ok(ctx.session.lock().found_rows.into())
+    function("found_rows() int!, session, not in defaults", |_, ctx| match ctx.session.lock().found_rows {
+        UNKNOWN_FOUND_ROWS => Err(SqlError::unsupported(
+            "FOUND_ROWS() after an OFFSET that leaves no rows, without SQL_CALC_FOUND_ROWS",
+        )
+        .into()),
+        count => Ok(count.into()),
     }),
     // Always NULL, because a cluster of many instances has no server file system.
     function("load_file(text) blob?, session, not in defaults", |_, _| Ok(Value::Null)),
@@ -59,7 +63,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("benchmark(whole, text) int?, changing, not in defaults", |args, _| {
         Ok((args.int(0)? >= 0).then_some(0_i64).into())
     }),
-    function("get_lock(text, text) int? 1, volatile, not in defaults", |args, ctx| {
+    function("get_lock(text, text) int? 1, volatile, side effects, not in defaults", |args, ctx| {
         // A NULL timeout means no waiting.
         let wait = Duration::try_from_secs_f64(args.get(1).double().unwrap_or(0.0)).ok();
         Ok(ctx.acquire_named_lock(&args.text(0)?, wait)?.into())
@@ -75,10 +79,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("release_all_locks() int?, changing, not in defaults", |_, ctx| {
         Ok(ctx.release_all_named_locks().into())
     }),
-    function("release_lock(text) int? 1, volatile, not in defaults", |args, ctx| {
+    function("release_lock(text) int? 1, volatile, side effects, not in defaults", |args, ctx| {
         Ok(ctx.release_named_lock(&args.text(0)?)?.into())
     }),
-    function("sleep(text) int!, volatile, not in defaults", sleep),
+    function("sleep(text) int!, volatile, side effects, not in defaults", sleep),
     function("uuid() text! 36, volatile, unsafe", |_, _| {
         let mut bytes: [u8; 16] = random_bytes()?;
         bytes[6] = bytes[6] & 0x0f | 0x40;

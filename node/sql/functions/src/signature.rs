@@ -119,6 +119,9 @@ pub enum Property {
     /// `f(a, b, c)` equals `f(f(a, b), c)`, so a call with very many arguments can be split.
     #[serde(rename = "associative")]
     Associative,
+    /// A call does more than return a value, so it matters for which rows it is made.
+    #[serde(rename = "side effects")]
+    HasSideEffects,
     /// The result can be out of range (error 1690), as for `EXP(1000)`.
     #[serde(rename = "overflows")]
     Overflows,

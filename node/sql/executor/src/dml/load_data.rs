@@ -5,7 +5,8 @@ use std::sync::atomic;
 
 use node_error_codes::{ER_WARN_NULL_TO_NOTNULL, ER_WARN_TOO_FEW_RECORDS, ER_WARN_TOO_MANY_RECORDS};
 use node_sql_catalog::load_data::LoadDataRowReader;
-use node_sql_catalog::plan::{Insert, InsertRow};
+use node_sql_catalog::plan::{Insert, InsertRow, LoadDataField};
+use node_sql_catalog::session::user_variable_type::UserVariableType;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::Value;
@@ -17,15 +18,14 @@ use crate::connection::BindValues;
 /// The field mapping of a LOAD DATA statement, and the state of its current row.
 #[derive(Default)]
 pub(super) struct LoadDataState {
-    /// The target column of each field; `None` if the field only sets a user variable.
-    fields: Vec<Option<usize>>,
+    fields: Vec<LoadDataField>,
     /// Number of columns for which the current row has no field.
     missing: usize,
 }
 
 impl LoadDataState {
     pub(super) fn has_field_for(&self, column: usize) -> bool {
-        self.fields.contains(&Some(column))
+        self.fields.contains(&LoadDataField::Column(column))
     }
 }
 
@@ -34,7 +34,7 @@ impl DmlExecutor<'_> {
         &self,
         insert: &Insert,
         mut rows: LoadDataRowReader<'_>,
-        fields: &[Option<usize>],
+        fields: &[LoadDataField],
         row: &InsertRow,
         state: &mut InsertState,
     ) -> SqlResult<()> {
@@ -45,8 +45,10 @@ impl DmlExecutor<'_> {
                 return Err(SqlError::interrupted());
             }
             if let Some(file) = &mut state.file {
-                file.missing = fields.iter().skip(row_fields.len()).flatten().count();
+                let is_column = |field: &&LoadDataField| matches!(field, LoadDataField::Column(_));
+                file.missing = fields.iter().skip(row_fields.len()).filter(is_column).count();
             }
+            self.assign_field_variables(fields, &row_fields)?;
             let values = BindValues { parameters: &row_fields, ..self.values };
             self.evaluate_and_insert_row(insert, row, values, state)?;
             if row_fields.len().cmp(&fields.len()) == Ordering::Greater {
@@ -55,6 +57,21 @@ impl DmlExecutor<'_> {
                     ER_WARN_TOO_MANY_RECORDS,
                     format!("Row {} {text}", state.row_number),
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Assigns a row's fields to their user variables, which triggers, functions and later statements can read.
+    fn assign_field_variables(&self, fields: &[LoadDataField], values: &[Value]) -> SqlResult<()> {
+        for (position, field) in fields.iter().enumerate() {
+            if let LoadDataField::Variable(name) = field {
+                let value = values.get(position).cloned().unwrap_or(Value::Null);
+                self.engine.context.session.lock().set_user_variable(
+                    name,
+                    value,
+                    UserVariableType::default(),
+                )?;
             }
         }
         Ok(())

@@ -13,6 +13,7 @@ use node_sql_types::schema::ColumnDef;
 use node_sql_types::types::{ColumnType, Value};
 
 use super::{Interpreter, bind_locals, no_data_condition};
+use crate::found_rows::found_rows;
 
 /// Expressions that coerce a value for a variable, for FETCH and OUT parameters, whose types are known only at run time.
 #[derive(Default)]
@@ -63,6 +64,7 @@ impl Interpreter<'_, '_> {
             true => self.with_strict_mode(read),
             false => read(self),
         };
+        let count = count.map(|count| found_rows(query, bind_locals(self.locals), count));
         let is_found = first.is_some();
         if count.is_ok() || count.as_ref().is_err_and(|error| error.code == SqlError::too_many_rows().code) {
             for ((target, value), column) in

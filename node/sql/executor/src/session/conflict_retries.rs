@@ -1,4 +1,5 @@
-//! Retries of the autocommit statements that lose a write conflict: DML, and queries that call stored functions.
+//! Retries of the autocommit statements that lose a write conflict: DML, queries that call stored functions, and the
+//! subqueries of SET and IF.
 //!
 //! An attempt is repeated only if it has left no trace. Its rows are held back from the client, and its user
 //! variables, warnings, `LAST_INSERT_ID()` and named locks are restored.
@@ -12,6 +13,7 @@ use node_sql_types::types::Value;
 
 use super::Session;
 use crate::connection::BindValues;
+use crate::virtual_table::SourceReads;
 
 /// A larger result is sent before its statement commits, so the statement is not retried.
 const HELD_BYTES_MAX: usize = 1 << 20;
@@ -87,7 +89,7 @@ impl Session {
         result
     }
 
-    /// Like [`Self::run_query`], but retries a query whose stored functions lose a conflict.
+    /// Like [`Self::run_query`], but retries a query whose stored functions or implicit locks lose a conflict.
     pub(super) fn run_query_with_retries(
         &mut self,
         query: &Query,
@@ -95,7 +97,9 @@ impl Session {
         receiver: RowReceiver,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
-        let retries = if query.calls_stored_functions { self.conflict_retries() } else { 0 };
+        let may_conflict =
+            query.calls_stored_functions || self.slot.lock().source_reads == SourceReads::Locked;
+        let retries = if may_conflict { self.conflict_retries() } else { 0 };
         let interrupt = self.interrupt.clone();
         let (mut held, is_holding) = (Vec::<Vec<Value>>::new(), Cell::new(retries > 0));
         let result = self.with_conflict_retries(retries, &|| is_holding.get(), &mut |session| {

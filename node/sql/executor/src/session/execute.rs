@@ -28,6 +28,7 @@ use crate::ddl::resolve_roles;
 use crate::diagnostics::get_diagnostics;
 use crate::dml::{DmlExecutor, DmlResult};
 use crate::explain;
+use crate::found_rows::found_rows;
 use crate::interpreter::no_data_condition;
 use crate::rows::with_txn;
 use crate::schema::rds_configuration::RdsConfiguration;
@@ -261,17 +262,16 @@ impl Session {
         {
             let mut session = self.context.session.lock();
             session.row_count = -1;
-            session.found_rows = count;
+            session.found_rows = found_rows(query, values, count);
             session.statement.rows_sent += number;
         }
         sink.done(&self.completion())
     }
 
     /// Evaluates an expression outside SELECT, as in SET or IF. As in InnoDB, its subqueries read the latest rows and
-    /// take shared locks. With autocommit, the locks would be released at once, so a snapshot is enough.
+    /// take shared locks.
     pub(super) fn query_scalar(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
         let takes_locks = (!query.tables.is_empty() || query.calls_stored_functions)
-            && self.keeps_transaction_open()
             && self.store.is_writable()
             && !self.explicit_locks.snapshot;
         if takes_locks {
@@ -434,7 +434,7 @@ impl Session {
             self.assign_user_variables(targets.iter().cloned().zip(std::mem::take(row)), &types)?;
         }
         let mut session = self.context.session.lock();
-        session.found_rows = count?;
+        session.found_rows = found_rows(query, values, count?);
         if found.is_none() {
             session.add_condition(WarningLevel::Warning, &no_data_condition());
         }

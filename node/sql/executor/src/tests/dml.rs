@@ -6,3 +6,4 @@ mod fulltext;
 mod grouping;
 mod joins;
 mod queries;
+mod refusals;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::plan::{BindParameterSource, InsertRow, InsertValue};
+use node_sql_catalog::plan::{BindParameterSource, InsertRow, InsertValue, LoadDataField};
 use node_sql_parser::ast::{IntoTarget, LoadDataSource};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_tables::definition::TableDef;
@@ -12,26 +12,29 @@ use crate::clause::Clause;
 use crate::expression::typed_expr::TypedExpr;
 
 impl Binder<'_> {
-    /// Returns the target column of each field, and the row that is built from the fields.
+    /// Returns the target of each field, and the row that is built from the fields.
     pub(super) fn bind_load_data_row(
         &mut self,
         file: &LoadDataSource,
         table: &Arc<TableDef>,
         columns: &[usize],
-    ) -> SqlResult<(Vec<Option<usize>>, InsertRow)> {
+    ) -> SqlResult<(Vec<LoadDataField>, InsertRow)> {
         let target = |field: &IntoTarget| match field {
-            IntoTarget::Local(_, name) => table.column(name),
-            IntoTarget::User(_) | IntoTarget::File | IntoTarget::S3 => None,
+            IntoTarget::Local(_, name) => table
+                .column(name)
+                .map(LoadDataField::Column)
+                .ok_or_else(|| SqlError::unknown_column(name, Clause::SelectList)),
+            IntoTarget::User(name) => Ok(LoadDataField::Variable(name.clone())),
+            IntoTarget::File | IntoTarget::S3 => Err(SqlError::internal("a field of LOAD DATA is a file")),
         };
-        let fields: Vec<Option<usize>> = match &file.fields {
-            Some(fields) => fields.iter().map(target).collect(),
-            None => columns.iter().copied().map(Some).collect(),
+        let fields: Vec<LoadDataField> = match &file.fields {
+            Some(fields) => fields.iter().map(target).collect::<SqlResult<_>>()?,
+            None => columns.iter().copied().map(LoadDataField::Column).collect(),
         };
         let mut cells = vec![InsertValue::Default; table.columns.len()];
         let mut scope = self.default_row_scope(table)?;
-        for (field, column) in
-            fields.iter().enumerate().filter_map(|(field, column)| Some((field, (*column)?)))
-        {
+        for (field, target) in fields.iter().enumerate() {
+            let &LoadDataField::Column(column) = target else { continue };
             cells[column] = InsertValue::Bound(BindParameterSource::Parameter(field));
             scope.tables[0].columns[column].sql =
                 self.unconverted_parameter(field).as_stored_in_column(&table.columns[column]);

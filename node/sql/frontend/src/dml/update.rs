@@ -124,6 +124,9 @@ impl Binder<'_> {
             target.has_unread_column |=
                 !target.table.primary().is_some_and(|key| key.columns.contains(&ordinal))
                     && !reads_column(rows, assignments, &column);
+            if in_place_table == Some(destination.table) {
+                self.check_computed_columns_current(&assignment.value, destination, &target.assignments)?;
+            }
             let new_value = self.bind_assigned_value(&target.table, ordinal, &assignment.value)?;
             let (new_value, saved) = self.split_assigned_value(new_value);
             target.assignments.retain(|(assigned, _)| *assigned != ordinal);
@@ -142,6 +145,29 @@ impl Binder<'_> {
             metas.push(ColumnMeta::expression(defined.name.clone(), new_value.ty));
         }
         Ok(UpdatedValues { list, metas, targets })
+    }
+
+    /// Refuses a value that reads a view's computed column after an `earlier` assignment has changed one of its operands.
+    /// MySQL would compute the column again.
+    fn check_computed_columns_current(
+        &self,
+        value: &Expr,
+        destination: &AssignmentTarget,
+        earlier: &[(usize, usize)],
+    ) -> SqlResult<()> {
+        let is_outdated = |part: &Expr| {
+            self.find_column_ref(part).is_some_and(|(table, column)| {
+                let operands = &self.scope().tables[table].columns[column].operands;
+                table == destination.table
+                    && earlier.iter().any(|(ordinal, _)| operands.contains(&(destination.base, *ordinal)))
+            })
+        };
+        if value.contains(is_outdated) {
+            return Err(SqlError::unsupported(
+                "reading a view's computed column after the UPDATE has assigned its operand",
+            ));
+        }
+        Ok(())
     }
 
     fn resolve_assignment_targets(

@@ -26,6 +26,8 @@ pub(crate) struct VolatileCalls {
     pub(crate) builtin_calls: usize,
     /// The number of calls of DETERMINISTIC stored functions, whose results an index lookup may use.
     pub(super) deterministic_calls: usize,
+    /// The number of merged views and derived tables whose columns write rows or take locks.
+    pub(crate) merged_writes: usize,
     /// The number of slots allocated for saved values.
     slots: usize,
 }
@@ -67,7 +69,7 @@ impl TypedExpr {
     }
 
     /// Wraps the SQL of the unrounded value.
-    fn wrap(mut self, wrap: impl FnOnce(Sql) -> Sql) -> Self {
+    pub(crate) fn wrap(mut self, wrap: impl FnOnce(Sql) -> Sql) -> Self {
         let wrapped = wrap(self.unrounded().sql());
         match &mut self.node {
             TypedExprKind::Subquery { sql, .. } | TypedExprKind::SelectedOperand(sql) => *sql = wrapped,

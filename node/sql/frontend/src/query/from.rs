@@ -458,6 +458,11 @@ impl Binder<'_> {
             let base = |(n, table)| BaseTable { table, key: sql!("{}.b{}", sql_name, n) };
             scope_table.bases = exposed.bases.into_iter().enumerate().map(base).collect();
             scope_table.columns.iter_mut().zip(exposed.columns).for_each(|(column, base)| column.base = base);
+            scope_table
+                .columns
+                .iter_mut()
+                .zip(exposed.operands)
+                .for_each(|(column, read)| column.operands = read);
             scope_table.check_option_views = exposed.check_option_views;
             scope_table.check_option_views.extend(view.check.map(|_| table.clone()));
         }

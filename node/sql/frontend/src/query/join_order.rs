@@ -1,4 +1,4 @@
-//! Predicts which table MySQL reads first in a multi-table UPDATE. MySQL updates the rows of that table as it
+//! Predicts which table MySQL reads first in a multi-table UPDATE or DELETE. MySQL updates the rows of that table as it
 //! reads them. Later assignments therefore see the new values of the first table, but the old values of all
 //! other tables.
 //!
@@ -68,6 +68,35 @@ impl Binder<'_> {
             changes_primary_key(&column_ref) || several && predicates.referenced.contains(column_ref)
         });
         (!is_joined && !unsafe_column).then_some(first)
+    }
+
+    /// Sorts the scope indexes of a DELETE's targets into the order in which MySQL deletes from them. That is the order
+    /// of its join, except that a table whose deletions cascade to another target waits.
+    pub(crate) fn sort_delete_targets(&self, rows: &RowSelectionClauses, targets: &mut [usize]) {
+        let scope = self.scope();
+        let mut predicates = JoinPredicates::default();
+        self.collect_join_predicates(&rows.tables, 0, &mut predicates);
+        let in_joins = predicates.referenced.len();
+        if let Some(filter) = &rows.filter {
+            self.collect_predicates(filter, &mut predicates);
+        }
+        let table = |at: usize| scope.tables[at].bases.first().map(|base| &base.table);
+        let keys: Vec<_> =
+            targets.iter().filter_map(|at| table(*at)).flat_map(|child| &child.foreign_keys).collect();
+        targets.sort_by_key(|at| {
+            let cascades = keys.iter().any(|key| {
+                matches!(&*key.on_delete, "CASCADE" | "SET NULL")
+                    && table(*at).is_some_and(|parent| {
+                        key.parent_database == parent.database && key.parent_table == parent.name
+                    })
+            });
+            // A condition in WHERE can turn an outer join into an inner join.
+            let is_nullable = predicates.nullable_tables.contains(at)
+                && predicates.referenced[in_joins..].iter().all(|(table, _)| table != at);
+            let has_one_row = scope.tables[*at].table.is_some()
+                && estimate_access_type(scope, &predicates, *at) == JoinAccessType::SingleRow;
+            (cascades, is_nullable, !has_one_row)
+        });
     }
 
     /// Collects the predicates of a join whose first table has index `begin`. Returns the index after its

@@ -1,9 +1,11 @@
 //! Binding of queries and of the clauses of SELECT.
 
 mod items;
+mod merged_writes;
 mod order;
 mod rollup;
 mod rollup_windows;
+mod side_effects;
 mod union;
 
 use node_sql_parser::ast::{Expr, ExprKind, Limit, LockingClause, Query, QueryBody, Select, TableRef};
@@ -13,6 +15,7 @@ use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 
+use self::side_effects::EvaluatedRows;
 use super::or_factoring::factor_disjunctions;
 use crate::binder::{Binder, ViewBaseTableMapping};
 use crate::clause::Clause;
@@ -22,7 +25,7 @@ use crate::expression::type_rules::as_query_column;
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::volatility::VolatileCalls;
 use crate::mode::BindMode;
-use crate::scope::{ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority};
+use crate::scope::{Scope, ScopeColumn, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
 
 pub(crate) use items::BoundSelectItem;
@@ -121,8 +124,7 @@ struct BoundClauses {
     having: Option<Sql>,
     order: Sql,
     limit: LimitClause,
-    /// Whether rows must be sorted before the select list assigns user variables.
-    sort_before_assigning: bool,
+    evaluated_rows: EvaluatedRows,
     /// Whether the query has no grouping, aggregates, HAVING, WINDOW clause or DISTINCT.
     is_plain_scan: bool,
     aggregates_only_in_having: bool,
@@ -219,9 +221,13 @@ impl Binder<'_> {
     }
 
     fn bind_query_with_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
-        let named = self.ctes.len();
+        let (named, merged_writes) = (self.ctes.len(), self.volatility.merged_writes);
         let with = self.bind_with_clause(&query.with)?;
         let selected = self.bind_query_after_ctes(query, options)?;
+        self.check_merged_writes(query, merged_writes)?;
+        if !selected.merged {
+            self.volatility.merged_writes = merged_writes;
+        }
         self.ctes.truncate(named);
         Ok(BoundQuery { sql: sql!("{}{}", with, selected.sql).hide_volatile(), ..selected })
     }
@@ -386,17 +392,27 @@ impl Binder<'_> {
             clauses.filter = Some(Sql::join(clauses.filter.into_iter().chain([correlated]), " AND "));
         }
         let merged = clauses.is_mergeable() && select.from.is_some();
+        self.volatility.merged_writes +=
+            usize::from(merged && options.dependencies && self.has_writing_item(&items));
         let column_dependencies = if options.dependencies {
             self.derived_table_dependencies(context.query, select, &items)
         } else {
             Vec::new()
         };
         let mut columns = self.result_metadata(select, context, &items, &clauses)?;
-        if clauses.sort_before_assigning && context.recursion.is_none() {
-            let sql = self.select_with_ordered_assignments(select, &clauses)?;
-            return Ok(BoundQuery { column_dependencies, merged, ..BoundQuery::new(sql, columns) });
+        if clauses.evaluated_rows == EvaluatedRows::Returned
+            && let Some((sql, unrounded)) =
+                self.select_from_sorted_rows(select, context, (&items, &clauses), &mut columns)?
+        {
+            return Ok(BoundQuery {
+                unrounded,
+                column_dependencies,
+                merged,
+                ..BoundQuery::new(sql, columns)
+            });
         }
-        let (mut list, unrounded) = self.select_list_sql(select, context, &items, &clauses, &mut columns);
+        let (list, unrounded) = self.select_list_sql(select, context, &items, &clauses, &mut columns);
+        let mut list = name_columns(list);
         for (n, (key, is_rolled_up)) in keys.iter().enumerate() {
             list.push(sql!("{} AS k{},{} AS g{}", key.sql(), n, u8::from(*is_rolled_up), n));
             columns.push(key.result_metadata(String::new()));
@@ -409,7 +425,11 @@ impl Binder<'_> {
         // is always 1.
         list.extend(level.map(|level| level.unwrap_or_else(|| sql!("'1' AS level"))));
         let word = if select.distinct { "SELECT DISTINCT" } else { "SELECT" };
-        let sql = sql!("{} {}{}", word, Sql::join(list, ","), clauses.sql());
+        let head = sql!("{} {}", word, Sql::join(list, ","));
+        let sql = match clauses.evaluated_rows {
+            EvaluatedRows::Sorted => self.limit_after_full_sort(&head, &clauses),
+            _ => sql!("{}{}{}", head, clauses.without_limit(), clauses.limit.clause()),
+        };
         Ok(BoundQuery {
             unrounded,
             merged,
@@ -467,8 +487,10 @@ impl Binder<'_> {
             && select.windows.is_empty()
             && !select.distinct
             && !self.has_aggregates();
-        let (order, sort_before_assigning) =
-            self.bind_select_order(select, context, items, !group.is_empty(), is_plain_scan)?;
+        let evaluated_rows = self.choose_evaluated_rows(select, context, items, is_plain_scan)?;
+        let by_position = evaluated_rows != EvaluatedRows::Returned;
+        let order =
+            self.bind_select_order(select, context, items, (!group.is_empty(), is_plain_scan), by_position)?;
         if context.rollup_level.is_none_or(|rollup_level| rollup_level == select.group_by.len()) {
             self.check_only_full_group_by(select, items)?;
         }
@@ -490,7 +512,7 @@ impl Binder<'_> {
             having,
             order,
             limit: rows,
-            sort_before_assigning,
+            evaluated_rows,
             is_plain_scan,
             aggregates_only_in_having,
         })
@@ -571,6 +593,7 @@ impl Binder<'_> {
         let is_constant = |value: &TypedExpr| value.constant || value.is_parameter();
         let is_one_distinct_row = select.distinct && items.iter().all(|item| is_constant(&item.value));
         let is_merged = is_derived && !stored && !context.options.materialized && select.from.is_some();
+        let needs_aggregate = clauses.aggregates_only_in_having && !self.scope().reads_sorted_rows;
         let mut list = Vec::with_capacity(items.len());
         for (n, BoundSelectItem { value, .. }) in items.iter().enumerate() {
             columns[n].is_constant = is_merged && is_constant(value) || is_one_distinct_row;
@@ -592,61 +615,14 @@ impl Binder<'_> {
                 None if (is_client_result || is_derived) && !stored => value.sql_with_branch_scale(),
                 None => value.sql(),
             };
-            let sql = if clauses.aggregates_only_in_having && n == 0 {
-                sql!("iif(count(*) < 0,NULL,{})", sql)
-            } else {
-                sql
-            };
-            let sql = if compared {
+            let sql = if needs_aggregate && n == 0 { sql!("iif(count(*) < 0,NULL,{})", sql) } else { sql };
+            list.push(if compared {
                 sql!("{}{}", sql, collate_suffix(value))
             } else {
                 as_query_column(sql, &value.ty)
-            };
-            list.push(sql!("{} AS c{}", sql, n));
+            });
         }
         (list, exact && items.iter().any(|item| item.value.has_extended_scale()))
-    }
-
-    /// Builds a SELECT that sorts its rows first, so that the user variable assignments in its select list
-    /// run in sorted order.
-    fn select_with_ordered_assignments(&mut self, select: &Select, clauses: &BoundClauses) -> SqlResult<Sql> {
-        let filter = Sql::clause("WHERE", clauses.filter.as_ref());
-        let from = self
-            .wrap_in_ordered_subquery(&sql!("{}{}{}", &clauses.from, filter, &clauses.order), &clauses.limit);
-        self.enter_clause(Clause::SelectList, SelectAliasPriority::No);
-        let items = self.bind_select_list(select, 0)?;
-        let each = |(n, item): (usize, &BoundSelectItem)| {
-            sql!("{} AS c{}", as_query_column(item.value.sql(), &item.value.ty), n)
-        };
-        Ok(sql!("SELECT {}{}", Sql::join(items.iter().enumerate().map(each), ","), from))
-    }
-
-    /// Moves the sorted rows into a subquery, so that the select list, including its variable assignments, is
-    /// evaluated in that order.
-    pub(crate) fn wrap_in_ordered_subquery(&mut self, read: &Sql, rows: &LimitClause) -> Sql {
-        let alias = self.new_alias(SORTED_ROWS_ALIAS);
-        let mut list = Vec::new();
-        let mut select = |value: &Sql| {
-            list.push(sql!("{} AS k{}", value, list.len()));
-            sql!("{}.k{}", &alias, list.len() - 1)
-        };
-        for table in 0..self.scope().tables.len() {
-            for position in 0..self.scope().tables[table].columns.len() {
-                let utc = self.utc_column(&self.scope().tables[table].column(position));
-                let scope = self.scope_mut();
-                let column = &mut scope.tables[table].columns[position];
-                // Mark the column as computed, so that every comparison states its collation explicitly.
-                (column.sql, column.source) = (select(&column.sql), ColumnOrigin::Computed);
-                scope.sorted_timestamps.extend(utc.map(|utc| (column.sql.clone(), select(&utc))));
-            }
-        }
-        // An OFFSET prevents SQLite from flattening the subquery.
-        let limit = match rows {
-            LimitClause { count: None, .. } => Sql::text(" LIMIT -1 OFFSET 0"),
-            LimitClause { offset: None, .. } => sql!("{} OFFSET 0", rows.clause()),
-            _ => rows.clause(),
-        };
-        sql!(" FROM (SELECT {}{}{}) AS {}", Sql::join(list, ","), read, limit, alias)
     }
 
     /// Maps a view's columns to its base tables, and appends their row keys to the select list.
@@ -674,7 +650,21 @@ impl Binder<'_> {
         };
         base_mapping.columns =
             items.iter().map(|item| find_base(item).map(|(_, position)| *position)).collect();
+        base_mapping.operands = items.iter().map(|item| self.base_operands(item)).collect();
         base_mapping
+    }
+
+    /// Returns the base columns from which a view's column is computed.
+    fn base_operands(&self, item: &BoundSelectItem) -> Vec<(usize, usize)> {
+        let (tables, mut read) = (&self.scope().tables, Vec::from_iter(item.column_ref));
+        item.expr.iter().for_each(|expr| expr.walk(&mut |part| read.extend(self.find_column_ref(part))));
+        let operands = |(table, column): (usize, usize)| {
+            let first: usize = tables[..table].iter().map(|table| table.bases.len()).sum();
+            let column = &tables[table].columns[column];
+            let own = column.base.iter().filter(|_| item.column_ref.is_none());
+            own.chain(&column.operands).map(move |(base, ordinal)| (first + base, *ordinal))
+        };
+        read.into_iter().flat_map(operands).collect()
     }
 
     /// Binds HAVING, where a GROUP BY column takes precedence over an alias with the same name.
@@ -701,15 +691,14 @@ impl Binder<'_> {
 }
 
 impl BoundClauses {
-    fn sql(&self) -> Sql {
+    fn without_limit(&self) -> Sql {
         sql!(
-            "{}{}{}{}{}{}",
+            "{}{}{}{}{}",
             &self.from,
             Sql::clause("WHERE", self.filter.as_ref()),
             Sql::clause("GROUP BY", Some(&self.group)),
             Sql::clause("HAVING", self.having.as_ref()),
             &self.order,
-            self.limit.clause(),
         )
     }
 
@@ -732,6 +721,10 @@ impl BoundClauses {
             || !self.group.is_empty()
             || items.iter().any(BoundSelectItem::has_window_function)
     }
+}
+
+fn name_columns(list: Vec<Sql>) -> Vec<Sql> {
+    list.into_iter().enumerate().map(|(n, value)| sql!("{} AS c{}", value, n)).collect()
 }
 
 fn is_information_schema_table(table: &ScopeTable) -> bool {

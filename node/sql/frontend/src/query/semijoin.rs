@@ -78,14 +78,33 @@ impl Binder<'_> {
         self.add_range_hints(filter, bound)
     }
 
+    /// Binds conditions in the order in which MySQL tests them, unless that is the given one. A column's equality with
+    /// a constant comes first, so `GET_LOCK(id, 0) AND state = 'new'` locks only the new rows.
+    fn bind_equalities_first(&mut self, conditions: &[&Expr]) -> SqlResult<Option<Sql>> {
+        let is_column = |operand: &Expr| self.find_column_ref(operand).is_some();
+        let is_constant = |operand: &Expr| {
+            is_literal_or_parameter(operand) || operand.column_name().is_some() && !is_column(operand)
+        };
+        let is_later = |condition: &&Expr| {
+            !matches!(&condition.kind, ExprKind::Binary(BinaryOp::Equal, left, right)
+                if is_column(left) && is_constant(right) || is_constant(left) && is_column(right))
+        };
+        if conditions.is_sorted_by_key(is_later) {
+            return Ok(None);
+        }
+        let mut sorted = conditions.to_vec();
+        sorted.sort_by_key(is_later);
+        combine_all(BinaryOp::And, sorted.into_iter().cloned()).map(|all| self.bind_filter(&all)).transpose()
+    }
+
     fn bind_semijoins(&mut self, filter: &Expr, has_limit: bool) -> SqlResult<Sql> {
         // Errors and required privileges are those of the condition as it is written.
         let side_effects = (self.volatility.calls, self.assignments.uses);
         let written = self.bind_filter(filter)?;
-        if side_effects != (self.volatility.calls, self.assignments.uses) {
-            return Ok(written);
-        }
         let conditions = filter.split_operands(BinaryOp::And);
+        if side_effects != (self.volatility.calls, self.assignments.uses) {
+            return Ok(self.bind_equalities_first(&conditions)?.unwrap_or(written));
+        }
         let (mut rewritten, mut has_driver) = (Vec::new(), false);
         for (at, condition) in conditions.iter().enumerate() {
             let kind = match &condition.kind {

@@ -148,6 +148,7 @@ fn load_data_inserts_the_rows_of_a_client_file() {
         client.rows("SELECT * FROM t WHERE id IN (1, 7)"),
         "1,new,10,2021-01-01 7,seven,12,2021-01-01"
     );
+    assert_eq!(client.rows("SELECT @size"), "6");
     // With REPLACE, an invalid value is an error and the earlier rows are rolled back.
     assert_eq!(client.load(load, "head\n8\t1\tfine\n9\t1\ttoo long").expect_err("too long").code, 1406);
     assert_eq!(client.rows("SELECT COUNT(*) FROM t WHERE id > 7"), "0");

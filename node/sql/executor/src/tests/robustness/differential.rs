@@ -130,6 +130,7 @@ fn our_rows(client: &mut TestClient, table: &Arc<TableDef>, sql: &str) -> String
         .replace("JOIN s ", &format!("JOIN \"{module}\" "));
     let query = Query {
         page: None,
+        offset: None,
         calls_stored_functions: false,
         time_limit: None,
         require_index_tables: Vec::new(),

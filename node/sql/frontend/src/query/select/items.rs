@@ -1,7 +1,7 @@
 //! Binding of the select list.
 
 use node_sql_functions::Property;
-use node_sql_parser::ast::{Expr, ExprKind, Select, SelectListItem};
+use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, Select, SelectListItem};
 use node_sql_parser::lexer::{TokenKind, replace_non_bmp, tokenize};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
@@ -44,19 +44,21 @@ impl Binder<'_> {
         context: SelectContext<'_>,
     ) -> SqlResult<Vec<BoundSelectItem>> {
         let order_by = context.query.map_or(&[][..], |query| &query.order_by);
-        let items = self.bind_select_list(select, context.sort_key_count)?;
+        let items = self.bind_select_list(select, context.sort_key_count, &[])?;
         let arbitrary = self.nondeterministic_columns(select, order_by, &items);
         if arbitrary.is_empty() {
             return Ok(items);
         }
         self.scope_mut().nondeterministic_columns = arbitrary;
-        self.bind_select_list(select, context.sort_key_count)
+        self.bind_select_list(select, context.sort_key_count, &[])
     }
 
+    /// Binds the select items. Each item sees the values that the earlier ones assign to `targets`.
     pub(super) fn bind_select_list(
         &mut self,
         select: &Select,
         sort_key_count: usize,
+        targets: &[IntoTarget],
     ) -> SqlResult<Vec<BoundSelectItem>> {
         let mut items = Vec::new();
         let scope = self.scope_mut();
@@ -76,6 +78,7 @@ impl Binder<'_> {
                 .output
                 .accesses
                 .set_recording_disabled(deferred || self.output.accesses.is_recording_disabled());
+            let first = items.len();
             match item {
                 SelectListItem::Star(qualifier) => self.bind_star(qualifier, &mut items)?,
                 SelectListItem::Expr(expr, alias) => {
@@ -84,6 +87,9 @@ impl Binder<'_> {
                 }
             }
             self.output.accesses.set_recording_disabled(muted);
+            for (target, item) in targets.iter().zip(&mut items).skip(first) {
+                self.assign_before_later_items(target, item);
+            }
         }
         if defers {
             let sources = items.iter().map(|item| self.column_source(item.column_ref?)).collect();

@@ -11,7 +11,6 @@ use crate::clause::Clause;
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
 use crate::expression::type_rules::is_enum_or_set;
 use crate::expression::typed_expr::TypedExpr;
-use crate::expression::volatility::calls_stored_function;
 use crate::sql::{Sql, sql};
 
 /// Builds error 3028 or 3029 for an aggregate in ORDER BY. `term` is 0-based.
@@ -46,22 +45,18 @@ pub(super) fn order_term(value: &TypedExpr, item: &OrderItem) -> Sql {
 }
 
 impl Binder<'_> {
-    /// Binds ORDER BY, and returns whether rows must be sorted before the select list assigns user variables.
+    /// Binds ORDER BY, or returns the order that MySQL has without it. `by_position` is as for [`Self::bind_order_by`].
     pub(super) fn bind_select_order(
         &mut self,
         select: &Select,
         context: SelectContext<'_>,
         items: &[BoundSelectItem],
-        grouped: bool,
-        is_plain_scan: bool,
-    ) -> SqlResult<(Sql, bool)> {
+        (grouped, is_plain_scan): (bool, bool),
+        by_position: bool,
+    ) -> SqlResult<Sql> {
         let order_by = context.query.map(|q| q.order_by.as_slice()).unwrap_or_default();
-        let has_side_effects =
-            select.assigns_variables || self.calls_functions_after_sorting(context, order_by, items)?;
-        let sort_before_assigning =
-            has_side_effects && is_plain_scan && select.from.is_some() && !order_by.is_empty();
         let grouped = grouped || self.has_aggregates();
-        let order = self.bind_order_by(order_by, items, !sort_before_assigning)?;
+        let order = self.bind_order_by(order_by, items, by_position)?;
         if !grouped && self.has_aggregates() {
             let position = order_by.iter().position(|item| has_aggregate(&item.expr)).unwrap_or(0);
             return Err(order_by_aggregate_error(
@@ -70,22 +65,18 @@ impl Binder<'_> {
                 "the result of a non-aggregated query",
             ));
         }
-        let assigns = |item: &OrderItem| item.expr.contains(|part| matches!(part.kind, ExprKind::Assign(..)));
-        if sort_before_assigning && order_by.iter().any(assigns) {
-            return Ok((self.bind_order_by(order_by, items, true)?, false));
-        }
         if order.is_empty() && is_plain_scan && context.query.is_some() && self.scopes.len() == 1 {
             let reads_all =
                 context.query.is_some_and(|query| query.limit.is_none() && query.locking.is_empty());
-            let order = match self.index_union_order(select).filter(|_| {
-                reads_all && !has_side_effects && !items.iter().any(BoundSelectItem::has_window_function)
-            }) {
-                Some(order) => order,
-                None => self.order_by_relevance(select)?,
+            let may_sort = |_: &Sql| {
+                reads_all && !items.iter().any(|item| item.has_side_effects() || item.has_window_function())
             };
-            return Ok((order, sort_before_assigning));
+            return self
+                .index_union_order(select)
+                .filter(may_sort)
+                .map_or_else(|| self.order_by_relevance(select), Ok);
         }
-        Ok((order, sort_before_assigning))
+        Ok(order)
     }
 
     /// For `WHERE a = 1 OR b = 2` on indexed columns, returns the order of the primary key. MySQL merges the indexes in
@@ -117,31 +108,6 @@ impl Binder<'_> {
             Some(collated_term(&source.column(position)))
         };
         table.primary()?.columns.iter().map(term).collect::<Option<_>>().map(order_clause)
-    }
-
-    /// Returns whether the select list has stored functions that MySQL calls only for the sorted and limited rows.
-    fn calls_functions_after_sorting(
-        &self,
-        context: SelectContext<'_>,
-        order_by: &[OrderItem],
-        items: &[BoundSelectItem],
-    ) -> SqlResult<bool> {
-        let calls = |item: &BoundSelectItem| item.expr.as_ref().is_some_and(calls_stored_function);
-        if !self.output.calls_functions
-            || !items.iter().any(calls)
-            || items.iter().any(BoundSelectItem::has_window_function)
-            || context.options.expose_bases
-            || self.scope().tables.len() != 1
-        {
-            return Ok(false);
-        }
-        for term in order_by {
-            let position = self.find_select_item_position(&term.expr, items, Clause::OrderBy)?;
-            if position.is_some_and(|position| items[position - 1].value.is_volatile()) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     /// Binds GROUP BY. With `single_group`, an empty list puts all rows in one group, and yields no group if
