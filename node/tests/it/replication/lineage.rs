@@ -114,10 +114,10 @@ fn clone_and_exported_snapshot_know_the_transactions_of_their_source() {
     pair.insert(1, "1");
     let file = pair.cluster.data().with_file_name("exported");
     let file = file.to_str().expect("temporary paths are text");
-    pair.cluster.playground(&["snapshot", "--output", file]);
+    pair.cluster.playground(&["snapshot", "--export", file]);
     pair.insert(2, "1,2");
     // This copy never turns its log on.
-    let seeded = pair.cluster.start_sibling(&TestManifest::small().yaml(), &["--seed", file]);
+    let seeded = pair.cluster.start_sibling(&TestManifest::small().yaml(), &["--from-snapshot", file]);
     wait_for_rows(&mut pair.replay_on(&seeded), "1,2");
     drop(seeded);
 
