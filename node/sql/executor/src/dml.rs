@@ -1,6 +1,7 @@
 //! Execution of INSERT, REPLACE, UPDATE and DELETE. SQLite finds the rows, and this module applies the
 //! changes.
 
+mod check_option;
 mod consecutive_ids;
 mod insert;
 mod load_data;

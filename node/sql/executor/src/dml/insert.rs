@@ -7,7 +7,7 @@ use node_error_codes::{ER_NO_DEFAULT_FOR_FIELD, ER_REPLACE_INACCESSIBLE_ROWS};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{
-    BindParameterSource, Insert, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate,
+    BindParameterSource, Insert, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate, Query,
 };
 use node_sql_parser::ast::InsertKind;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -25,6 +25,7 @@ use super::{
     is_same_row, row_in_time_zone,
 };
 use crate::connection::BindValues;
+use crate::found_rows::found_rows;
 use crate::rows::{DuplicateKey, RowWriter, with_txn};
 use crate::spill::row_buffer::RowBuffer;
 
@@ -43,14 +44,14 @@ impl DmlExecutor<'_> {
             // Materialize the SELECT first, so that it does not see the rows being inserted.
             InsertSource::Select(query) if query.reads_table(&insert.table) => {
                 let mut work = RowBuffer::default();
-                self.engine.query(query, self.values, false, &mut |row| work.push(0, &[], row))?;
+                self.select_inserted_rows(query, &mut |row| work.push(0, &[], row))?;
                 let mut tasks = work.into_reader();
                 while let Some(task) = tasks.next()? {
                     self.insert_values(insert, task.values.into_iter().map(Some), &mut state)?;
                 }
             }
             InsertSource::Select(query) => {
-                self.engine.query(query, self.values, false, &mut |row| {
+                self.select_inserted_rows(query, &mut |row| {
                     self.insert_values(insert, row.iter().cloned().map(Some), &mut state)
                 })?;
             }
@@ -81,6 +82,17 @@ impl DmlExecutor<'_> {
         };
         let last_insert_id = state.first_generated.unwrap_or(0);
         Ok(DmlResult { affected: state.affected, last_insert_id, last_value: state.last_value, info })
+    }
+
+    /// Runs the query of INSERT … SELECT, which sets FOUND_ROWS().
+    fn select_inserted_rows(
+        &self,
+        query: &Query,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+    ) -> SqlResult<()> {
+        let count = self.engine.query(query, self.values, false, on_row)?;
+        self.engine.context.session.lock().found_rows = found_rows(query, self.values, count);
+        Ok(())
     }
 
     pub(super) fn evaluate_and_insert_row(
@@ -432,6 +444,9 @@ impl DmlExecutor<'_> {
             return Err(StoreError::conflict(detail).into());
         }
         state.duplicates += 1;
+        if insert.on_duplicate.is_some() {
+            self.check_row_with_duplicates(insert, row)?;
+        }
         if is_upsert { Ok(Some(duplicate)) } else { Err(duplicate.error) }
     }
 
