@@ -7,6 +7,7 @@
     reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
+mod geographic;
 mod geojson;
 mod measure;
 mod relations;
@@ -23,7 +24,7 @@ use node_sql_types::spatial_reference::SpatialReferenceSystem;
 use node_sql_types::types::GeometryKind;
 
 pub use measure::{convex_hull, envelope, simplify, sphere_distance};
-pub use relations::{Merge, SpatialRelation, apply_set_operation, is_empty, is_valid, relation_holds};
+pub use relations::{Merge, SpatialRelation, is_empty};
 pub use srs::metres_per_unit;
 
 /// A geometry's coordinates, without a spatial reference system.
@@ -153,6 +154,10 @@ impl Geometry {
     /// Error 3548 for an unknown SRID.
     pub fn reference_system(&self) -> SqlResult<SpatialReferenceSystem> {
         SpatialReferenceSystem::from_srid(self.srid)
+    }
+
+    pub fn is_geographic(&self) -> bool {
+        self.srid != 0 && self.reference_system().is_ok_and(|system| system.ellipsoid.is_some())
     }
 
     pub fn swap_xy(&self) -> Self {

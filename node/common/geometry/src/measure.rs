@@ -4,14 +4,13 @@ use std::f64::consts::TAU;
 
 use geo::{
     Area, BoundingRect, Buffer, Centroid, Closest, ConvexHull, Coord, CoordsIter, Distance, Euclidean,
-    GeodesicArea, HasDimensions, HaversineClosestPoint, Intersects, Length, LineString, Point, Polygon, Rect,
-    Simplify,
+    GeodesicArea, HasDimensions, HaversineClosestPoint, Length, LineString, Point, Polygon, Rect, Simplify,
 };
 use node_error_codes::{ER_NOT_IMPLEMENTED_FOR_CARTESIAN_SRS, ER_NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::srs::{Andoyer, check_geographic_range};
-use crate::{Geometry, Shape, geometry_kind, parts};
+use crate::{Geometry, Shape, SpatialRelation, geometry_kind, parts};
 
 /// Returns the error for a spatial operation that is not implemented: 3618 in a geographic reference system,
 /// and 3704 in a Cartesian one.
@@ -54,7 +53,7 @@ impl Geometry {
         if let (Some(one), Some(other)) = (as_points(&self.shape), as_points(&other.shape)) {
             return Ok(Some(min_distance(&one, &other, |a, b| ellipsoid.distance(a, b))));
         }
-        if self.shape.intersects(&other.shape) {
+        if self.has_relation(SpatialRelation::Intersects, other, function)? == Some(true) {
             return Ok(Some(0.0));
         }
         let (from, to) = match (as_points(&self.shape), as_points(&other.shape)) {
@@ -89,15 +88,21 @@ impl Geometry {
         })
     }
 
+    /// Fails with error 3618 in a geographic SRS.
+    pub fn require_cartesian(&self, function: &str) -> SqlResult<()> {
+        match self.reference_system()?.ellipsoid {
+            Some(_) => Err(not_implemented_error(function, &[&self.shape], true)),
+            None => Ok(()),
+        }
+    }
+
     /// Returns the area within `distance` of the geometry.
     ///
     /// # Errors
     ///
     /// Error 3618 in a geographic SRS.
     pub fn buffer(&self, distance: f64, function: &str) -> SqlResult<Self> {
-        if self.reference_system()?.ellipsoid.is_some() {
-            return Err(not_implemented_error(function, &[&self.shape], true));
-        }
+        self.require_cartesian(function)?;
         let shape = match &self.shape {
             shape if distance == 0.0 => shape.clone(),
             Shape::Point(centre) => circle(centre.0, distance),
@@ -112,9 +117,7 @@ impl Geometry {
     ///
     /// Error 3618 in a geographic SRS.
     pub fn centroid(&self, function: &str) -> SqlResult<Option<Self>> {
-        if self.reference_system()?.ellipsoid.is_some() {
-            return Err(not_implemented_error(function, &[&self.shape], true));
-        }
+        self.require_cartesian(function)?;
         Ok(self.shape.centroid().map(|centre| Self { shape: Shape::Point(centre), ..*self }))
     }
 }
@@ -157,7 +160,7 @@ pub fn envelope(shape: &Shape) -> Option<Shape> {
     shape.bounding_rect().map(rectangle)
 }
 
-fn rectangle(bounds: Rect) -> Shape {
+pub(crate) fn rectangle(bounds: Rect) -> Shape {
     let (min, max) = (bounds.min(), bounds.max());
     match (min.x == max.x, min.y == max.y) {
         (true, true) => Shape::Point(min.into()),

@@ -6,9 +6,8 @@ use node_error_codes::{
 };
 use node_sql_catalog::context::SessionContext;
 use node_sql_geometry::{
-    AxisOrder, Geometry, Merge, Shape, SpatialRelation, apply_set_operation, build_from_parts, convex_hull,
-    envelope, geometry_kind, invalid_gis_data_error, is_empty, is_valid, metres_per_unit, parts,
-    relation_holds, simplify, sphere_distance,
+    AxisOrder, Geometry, Merge, Shape, SpatialRelation, build_from_parts, convex_hull, envelope,
+    geometry_kind, invalid_gis_data_error, is_empty, metres_per_unit, parts, simplify, sphere_distance,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::spatial_reference::SpatialReferenceSystem;
@@ -147,6 +146,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("st_envelope(text) geometry?", |args, _| map_shape(args, |it| envelope(&it).unwrap_or(it))),
     function("st_makeenvelope(text, text) geometry?", |args, _| {
         let (one, other) = geometry_pair(args)?;
+        one.require_cartesian(args.name())?;
         let corners = build_from_parts(Kind::MultiPoint, vec![one.shape, other.shape])
             .ok_or_else(|| invalid_gis_data_error(args.name()))?;
         shape_result(one.srid, envelope(&corners).ok_or(NullOrError::Null)?)
@@ -164,7 +164,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("st_difference(text, text) geometry?", |args, _| set_operation(args, Merge::Difference)),
     function("st_symdifference(text, text) geometry?", |args, _| set_operation(args, Merge::Xor)),
     function("st_isempty(text) int? 10", |args, _| Ok(is_empty(&geometry_arg(args, 0)?.shape).into())),
-    function("st_isvalid(text) int? 10", |args, _| Ok(is_valid(&geometry_arg(args, 0)?.shape).into())),
+    function("st_isvalid(text) int? 10", |args, _| Ok(geometry_arg(args, 0)?.is_valid(args.name())?.into())),
     function("st_contains mbrcontains(text, text) int? 10", |args, _| {
         eval_spatial_relation_of_args(args, SpatialRelation::Contains)
     }),
@@ -188,7 +188,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         // ST_Crosses is undefined if the first geometry is a polygon or the second is a point.
         match (dimension(&one.shape), dimension(&other.shape)) {
             (2, _) | (_, 0) => Err(NullOrError::Null),
-            _ => eval_spatial_relation(args, SpatialRelation::Crosses, one.shape, other.shape),
+            _ => eval_spatial_relation(args, SpatialRelation::Crosses, &one, &other),
         }
     }),
     function("st_overlaps mbroverlaps(text, text) int? 10", |args, _| {
@@ -416,6 +416,7 @@ fn nth_part((srid, mut parts): GeometryParts, position: i64) -> FunctionResult {
 
 fn map_shape(args: &Args<'_>, change: impl FnOnce(Shape) -> Shape) -> FunctionResult {
     let geom = geometry_arg(args, 0)?;
+    geom.require_cartesian(args.name())?;
     shape_result(geom.srid, change(geom.shape))
 }
 
@@ -434,34 +435,31 @@ fn convert_length(args: &Args<'_>, at: usize, geom: &Geometry, length: Option<f6
 
 fn set_operation(args: &Args<'_>, how: Merge) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
-    let missing = || SqlError::unsupported(format!("{} of anything but areas", args.name()));
-    shape_result(one.srid, apply_set_operation(how, &one.shape, &other.shape).ok_or_else(missing)?)
+    shape_result(one.srid, one.apply_set_operation(how, &other, args.name())?)
 }
 
 /// Tests a spatial relation between two geometries or, for `mbr…` functions, between their bounding
 /// rectangles.
 fn eval_spatial_relation_of_args(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
-    eval_spatial_relation(args, relation, one.shape, other.shape)
+    eval_spatial_relation(args, relation, &one, &other)
 }
 
 /// Tests a spatial relation between two geometries, with the two arguments swapped.
 fn eval_inverse_spatial_relation(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
-    eval_spatial_relation(args, relation, other.shape, one.shape)
+    eval_spatial_relation(args, relation, &other, &one)
 }
 
 fn eval_spatial_relation(
     args: &Args<'_>,
     relation: SpatialRelation,
-    one: Shape,
-    other: Shape,
+    one: &Geometry,
+    other: &Geometry,
 ) -> FunctionResult {
     let found = match args.name().starts_with("mbr") {
-        true => envelope(&one)
-            .zip(envelope(&other))
-            .and_then(|(one, other)| relation_holds(relation, &one, &other)),
-        false => relation_holds(relation, &one, &other),
+        true => one.has_box_relation(relation, other, args.name())?,
+        false => one.has_relation(relation, other, args.name())?,
     };
     Ok(found.ok_or(NullOrError::Null)?.into())
 }
