@@ -3,8 +3,8 @@
 //! Each rule is also a SQLite collation, which a connection registers on first use.
 
 mod approximate;
+mod exact;
 mod tailoring;
-mod unicode;
 mod weight_table;
 
 use std::cmp::Ordering;
@@ -17,15 +17,23 @@ use self::approximate::{
     GENERAL, UCA_900, UNICODE, compare_weights, push_accent_and_case_weights, push_primary_weights,
     push_tailored_weight, unicode_table,
 };
+pub use self::exact::ExactCollation;
 use self::tailoring::{FIRST_LATIN1_LANGUAGE, LANGUAGES, SQLITE_COLLATION_NAMES};
-pub use self::unicode::UnicodeCollation;
 use crate::charset::describe_charset;
 use crate::error::{SqlError, SqlResult};
+use crate::json::normalize_numbers;
 
-/// The rule by which a collation compares strings. Only `Unicode` and the binary rules have MySQL's exact weights.
+/// The version of the weights that makes the Unicode collations exact.
+pub const UNICODE_VERSION: u8 = 4;
+/// The version that makes those of the other character sets, Japanese and Chinese exact.
+pub const CHARSET_VERSION: u8 = 5;
+/// The versions in which some collations have got other weights, oldest first.
+pub const WEIGHT_VERSIONS: [u8; 2] = [UNICODE_VERSION, CHARSET_VERSION];
+
+/// The rule by which a collation compares strings. Only `Exact` and the binary rules have MySQL's exact weights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollationRule {
-    Unicode(&'static UnicodeCollation),
+    Exact(&'static ExactCollation),
     /// Ignores accents and case, but not trailing spaces (`utf8mb4_0900_ai_ci`).
     Insensitive,
     /// Ignores accents, case and trailing spaces (`*_general_ci`).
@@ -53,6 +61,8 @@ pub enum CollationRule {
     AccentsPad,
     /// Accent- and case-sensitive, tailored for a language.
     LanguageAccents(u8),
+    /// Tells whether the texts of two JSON documents are equal values. Its order has no meaning.
+    Json,
 }
 
 impl CollationRule {
@@ -65,7 +75,7 @@ impl CollationRule {
                 | Self::BinaryPad
                 | Self::AccentsPad
                 | Self::Language { pad: true, .. }
-                | Self::Unicode(UnicodeCollation { pads: true, .. })
+                | Self::Exact(ExactCollation { pads: true, .. })
         )
     }
 }
@@ -81,7 +91,7 @@ pub struct CollationInfo {
     pub max_char_bytes: u8,
     /// Whether this is its character set's default collation.
     pub default: bool,
-    /// The rule that applies if the collation has no Unicode weights. See [`Collation::rule`].
+    /// The rule that applies if the collation has no exact weights. See [`Collation::rule`].
     pub comparison: CollationRule,
     /// The maximum weight length per character that MySQL reports (SORTLEN).
     pub sort_length: u8,
@@ -124,9 +134,9 @@ fn parse_collation_line(line: &'static str) -> Option<CollationInfo> {
 #[derive(Clone, Copy, Eq)]
 pub struct Collation {
     info: &'static CollationInfo,
-    /// Set for the columns of a table whose indexes predate the Unicode weights. Such columns compare as their
+    /// The newest version of the weights that applies. The columns of an earlier release's table compare as its
     /// indexes are sorted. It is neither stored nor part of the collation's identity.
-    legacy_weights: bool,
+    weights_version: u8,
 }
 
 impl PartialEq for Collation {
@@ -162,29 +172,35 @@ impl<'de> Deserialize<'de> for Collation {
 
 impl Collation {
     fn new(info: &'static CollationInfo) -> Self {
-        Self { info, legacy_weights: false }
+        Self { info, weights_version: u8::MAX }
     }
-    pub fn set_legacy_weights(&mut self, legacy: bool) {
-        self.legacy_weights = legacy;
+    pub fn weights_version(self) -> u8 {
+        self.weights_version
+    }
+    pub fn set_weights_version(&mut self, version: u8) {
+        self.weights_version = version;
     }
     pub fn has_legacy_weights(self) -> bool {
-        self.legacy_weights && self.has_unicode_weights()
+        WEIGHT_VERSIONS.into_iter().any(|version| version > self.weights_version && self.changes_in(version))
+    }
+    /// Returns whether one of the [`WEIGHT_VERSIONS`] has given the collation other weights.
+    pub fn changes_in(self, version: u8) -> bool {
+        ExactCollation::find(self.info.id, version).is_some()
     }
     pub fn has_unicode_weights(self) -> bool {
-        UnicodeCollation::by_id(self.info.id).is_some()
+        self.changes_in(UNICODE_VERSION)
     }
     pub fn rule(self) -> CollationRule {
-        match UnicodeCollation::by_id(self.info.id) {
-            Some(unicode) if !self.legacy_weights => CollationRule::Unicode(unicode),
-            _ => self.info.comparison,
-        }
+        let mut versions = WEIGHT_VERSIONS.into_iter().rev().filter(|it| *it <= self.weights_version);
+        let exact = versions.find_map(|version| ExactCollation::find(self.info.id, version));
+        exact.map_or(self.info.comparison, CollationRule::Exact)
     }
     /// Returns the start of a LIKE pattern by which all matching strings sort next to each other.
     pub fn like_prefix<'p>(self, pattern: &'p str, escape: &str) -> &'p str {
         let ends_prefix = |c| {
             !is_like_prefix_char(c)
                 || escape.contains(c)
-                || matches!(self.rule(), CollationRule::Unicode(unicode) if unicode.may_start_contraction(c))
+                || matches!(self.rule(), CollationRule::Exact(exact) if exact.may_start_contraction(c))
         };
         pattern.split_once(ends_prefix).map_or(pattern, |(prefix, _)| prefix)
     }
@@ -227,13 +243,14 @@ impl Collation {
     /// Returns the name to use in a SQLite `COLLATE` clause.
     pub fn sqlite_name(self) -> &'static str {
         match self.rule() {
-            CollationRule::Unicode(unicode) => &unicode.sqlite_name,
+            CollationRule::Exact(exact) => &exact.sqlite_name,
             CollationRule::Insensitive => "ci",
             CollationRule::InsensitivePad => "ci_pad",
             CollationRule::UnicodePad { uca_520: false } => "ci_unicode",
             CollationRule::UnicodePad { uca_520: true } => "ci_unicode_520",
             CollationRule::Binary => "BINARY",
             CollationRule::BinaryPad => "bin_pad",
+            CollationRule::Json => "json",
             // The `bin` prefix of a SQLite collation name marks the collation as case-sensitive.
             CollationRule::Accents { case: true } => "bin_accents",
             CollationRule::Accents { case: false } => "ci_accents",
@@ -260,14 +277,17 @@ pub fn comparison_by_sqlite_name(name: &str) -> Option<CollationRule> {
         "ci_unicode" => return Some(CollationRule::UnicodePad { uca_520: false }),
         "ci_unicode_520" => return Some(CollationRule::UnicodePad { uca_520: true }),
         "bin_pad" => return Some(CollationRule::BinaryPad),
+        "json" => return Some(CollationRule::Json),
         "BINARY" => return Some(CollationRule::Binary),
         "bin_accents" => return Some(CollationRule::Accents { case: true }),
         "bin_pad_accents" => return Some(CollationRule::AccentsPad),
         "ci_accents" => return Some(CollationRule::Accents { case: false }),
         _ => {}
     }
-    if let Ok(id) = name.rsplit('_').next()?.parse() {
-        return UnicodeCollation::by_id(id).map(CollationRule::Unicode);
+    if let Some((id, version)) = name.rsplit('_').next()?.split_once('v')
+        && let (Ok(id), Ok(version)) = (id.parse(), version.parse())
+    {
+        return ExactCollation::find(id, version).map(CollationRule::Exact);
     }
     let position = |names: &[&str; 3]| names.iter().position(|known| *known == name);
     let (language, kind) =
@@ -281,8 +301,9 @@ pub fn comparison_by_sqlite_name(name: &str) -> Option<CollationRule> {
 /// Compares two UTF-8 strings under a collation rule. Invalid UTF-8 is tolerated.
 pub fn compare(comparison: CollationRule, a: &[u8], b: &[u8]) -> Ordering {
     match comparison {
-        CollationRule::Unicode(unicode) => unicode.compare(a, b),
+        CollationRule::Exact(exact) => exact.compare(a, b),
         CollationRule::Binary => a.cmp(b),
+        CollationRule::Json => normalize_numbers(a).cmp(&normalize_numbers(b)),
         CollationRule::BinaryPad => trim_spaces(a).cmp(trim_spaces(b)),
         CollationRule::Insensitive => compare_weights(&UCA_900, a, b),
         CollationRule::InsensitivePad => compare_weights(&GENERAL, trim_spaces(a), trim_spaces(b)),
@@ -304,8 +325,9 @@ pub fn compare(comparison: CollationRule, a: &[u8], b: &[u8]) -> Ordering {
 /// Appends a string's weights, which sort bytewise in the order of [`compare`].
 pub fn push_weights(comparison: CollationRule, s: &[u8], out: &mut Vec<u8>) {
     match comparison {
-        CollationRule::Unicode(unicode) => unicode.push_key(s, out),
+        CollationRule::Exact(exact) => exact.push_key(s, out),
         CollationRule::Binary => out.extend_from_slice(s),
+        CollationRule::Json => out.extend_from_slice(&normalize_numbers(s)),
         CollationRule::BinaryPad => out.extend_from_slice(trim_spaces(s)),
         CollationRule::Insensitive => push_primary_weights(&UCA_900, s, out),
         CollationRule::InsensitivePad => push_primary_weights(&GENERAL, trim_spaces(s), out),
@@ -395,6 +417,19 @@ mod tests {
         for collation in COLLATIONS.iter().map(Collation::new) {
             assert_eq!(comparison_by_sqlite_name(collation.sqlite_name()), Some(collation.rule()));
         }
+    }
+
+    /// Some weights are the bytes of a library's encoder, so an update of it could change them.
+    #[test]
+    fn weights_of_stored_keys_do_not_change() {
+        let text: String = ('\0'..'\u{500}').chain(('\u{500}'..'\u{ffff}').step_by(61)).collect();
+        let mut weights = Vec::new();
+        for collation in COLLATIONS.iter().map(Collation::new).filter(|it| it.changes_in(CHARSET_VERSION)) {
+            push_weights(collation.rule(), text.as_bytes(), &mut weights);
+        }
+        let checksum =
+            weights.iter().fold(0_u64, |sum, byte| sum.wrapping_mul(257).wrapping_add((*byte).into()));
+        assert_eq!(checksum, 8_299_727_555_345_851_540);
     }
 
     #[test]

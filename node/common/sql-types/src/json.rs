@@ -1,6 +1,7 @@
 //! Parses and prints JSON as MySQL does. Rows and function calls hold documents as text. In that internal
 //! text, a number that is not the canonical form of a double is a DECIMAL and keeps its digits.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter, Write};
 
@@ -158,6 +159,41 @@ impl Display for Json {
             }
         }
     }
+}
+
+/// Rewrites the numbers in a document's internal text, so that equal documents such as `[1]` and `[1.0]` have the
+/// same text.
+pub fn normalize_numbers(text: &[u8]) -> Cow<'_, [u8]> {
+    let (mut normalized, mut copied, mut at) = (Vec::new(), 0, 0);
+    while let Some(byte) = text.get(at) {
+        let start = at;
+        at += 1;
+        if *byte == b'"' {
+            while let Some(byte) = text.get(at).filter(|byte| **byte != b'"') {
+                at += 1 + usize::from(*byte == b'\\');
+            }
+            at += 1;
+        } else if matches!(byte, b'-' | b'0'..=b'9') {
+            at +=
+                text[at..].iter().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'-')).count();
+            if let Some(number) = str::from_utf8(&text[start..at]).ok().and_then(normalize_number) {
+                normalized.extend(text[copied..start].iter().chain(number.as_bytes()));
+                copied = at;
+            }
+        }
+    }
+    if copied == 0 { text.into() } else { [&normalized, &text[copied..]].concat().into() }
+}
+
+/// Returns a number without an exponent or trailing zeros, or `None` if it has neither.
+fn normalize_number(number: &str) -> Option<String> {
+    if number.contains('e') {
+        return number.parse::<f64>().ok().map(|double| double.to_string());
+    }
+    (number.contains('.') && number.ends_with('0')).then(|| {
+        let digits = number.trim_end_matches('0').trim_end_matches('.');
+        if digits == "-0" { "0" } else { digits }.to_owned()
+    })
 }
 
 fn write_quoted(text: &str, f: &mut Formatter<'_>) -> fmt::Result {

@@ -6,7 +6,9 @@ use crate::collation::{CollationRule, push_weights};
 fn chars_equal(a: char, b: char, rule: Option<CollationRule>, scratch: &mut [Vec<u8>; 2]) -> bool {
     let Some(comparison) = rule.filter(|_| a != b) else { return a == b };
     if a.is_ascii() && b.is_ascii() {
-        return a.eq_ignore_ascii_case(&b);
+        // In Turkish, I is not the capital of i.
+        let exact = if let CollationRule::Exact(exact) = comparison { Some(exact) } else { None };
+        return exact.and_then(|exact| exact.ascii_equals(a, b)).unwrap_or(a.eq_ignore_ascii_case(&b));
     }
     for (c, weights) in [a, b].into_iter().zip(&mut *scratch) {
         weights.clear();

@@ -227,8 +227,7 @@ impl<'t> ChildSearch<'t> {
         values: &[Value],
     ) -> Self {
         let (table, key) = (&*child.table, child.key());
-        let is_mixed = table.has_legacy_weights() != parent.has_legacy_weights()
-            && table.depends_on_weights(key, parent);
+        let is_mixed = table.has_mixed_weights(key, parent);
         let (compared_as, range) = match is_mixed {
             true => {
                 ((parent, column_ordinals(parent, &key.parent_columns)), index_range(table.id, ROW_INDEX))
@@ -336,7 +335,7 @@ impl DmlExecutor<'_> {
             // key. It must therefore commit before the rebuild begins, or wait until the rebuild has ended.
             // The same holds for a rebuild that changes the weights, because it validates the children again.
             let moves = parent.state == TableState::ReadOnly
-                && (parent.has_legacy_weights() && table.depends_on_weights(key, &parent)
+                && (table.depends_on_legacy_weights(key, &parent)
                     || with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?);
             self.check_definition_at_commit(&parent, moves || !parent.has_current_sort_order(index))?;
             let found =

@@ -209,7 +209,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("text_in", decode_charset),
     ("weight_string", |args, _| {
         let weights = match comparison_for_collation(&args.text(1)?) {
-            CollationRule::Unicode(unicode) => unicode.weight_string(&args.text(0)?),
+            CollationRule::Exact(exact) => exact.weight_string(&args.text(0)?),
             _ => collation_weights(&args.bytes(0)?, &args.text(1)?),
         };
         args.check_packet_limit("weight_string", weights.len())?;

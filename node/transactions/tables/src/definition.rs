@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use node_sql_types::collation::Collation;
+use node_sql_types::collation::{CHARSET_VERSION, Collation, UNICODE_VERSION};
 use node_sql_types::error::SqlError;
 use node_sql_types::schema::partitions::Partitioning;
 use node_sql_types::schema::programs::{Trigger, View};
@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::format_versions;
 use crate::fulltext::TokenizerOptions;
-use crate::sort_order::COLLATION_VERSION;
 
 /// Error 1062 shows at most this much of a key.
 const SHOWN_KEY_BYTES_MAX: usize = 64;
@@ -231,9 +230,10 @@ impl TableDef {
             None => matches!(ty, ColumnType::Geometry { .. }),
         };
         match self.state {
+            _ if self.collation_version >= CHARSET_VERSION => format_versions::CHARSET_WEIGHTS,
             _ if self.is_logged => format_versions::BINARY_LOG,
             _ if self.computes_columns_on_read() => format_versions::COMPUTED_COLUMNS,
-            _ if self.collation_version >= COLLATION_VERSION => format_versions::UNICODE_WEIGHTS,
+            _ if self.collation_version >= UNICODE_VERSION => format_versions::UNICODE_WEIGHTS,
             _ if self.indexes.iter().any(|index| !index.tokenizer.is_default()) => {
                 format_versions::TOKENIZER_OPTIONS
             }

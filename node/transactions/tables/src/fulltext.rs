@@ -104,8 +104,8 @@ pub fn normalize_word(comparison: CollationRule, word: &str) -> Vec<u8> {
         CollationRule::Accents { case: false } => {
             normalized.extend_from_slice(word.to_lowercase().as_bytes())
         }
-        CollationRule::Unicode(unicode) if unicode.levels() > 1 => {
-            return normalize_word(CollationRule::Accents { case: unicode.levels() == 3 }, word);
+        CollationRule::Exact(exact) if exact.levels() > 1 => {
+            return normalize_word(CollationRule::Accents { case: exact.is_case_sensitive() }, word);
         }
         _ => push_weights(comparison, word.as_bytes(), &mut normalized),
     }

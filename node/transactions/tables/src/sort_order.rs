@@ -4,18 +4,17 @@
 //! |---|---|---|
 //! | 0 to 2 | No longer implemented, for some collations | Reads avoid those indexes, and writes wait. |
 //! | 3 | Approximate | The table's columns compare as they did, so it can be shared with an earlier release. |
-//! | 4 | Unicode's | |
+//! | 4 | MySQL's for the Unicode character sets | The same, for the other collations. |
+//! | 5 | MySQL's also for the other character sets, Japanese and Chinese | |
 //!
 //! Two columns of one collation can therefore disagree on which strings are equal. A comparison between them uses the
 //! old weights, and a foreign key uses those of its parent table.
 
-use node_sql_types::collation::Collation;
+use node_sql_types::collation::{Collation, WEIGHT_VERSIONS};
 use node_sql_types::schema::ForeignKey;
 
 use crate::definition::{IndexDef, TableDef, column_ordinals};
 
-/// The current version, which is incremented whenever a collation changes how it orders characters.
-pub const COLLATION_VERSION: u8 = 4;
 const LEGACY_VERSION: u8 = 3;
 
 /// Returns the oldest version of a collation's weights that this release can compute.
@@ -36,31 +35,69 @@ impl TableDef {
         self.collation_version < LEGACY_VERSION
             && !self.indexes.iter().all(|index| self.has_current_sort_order(index))
     }
-    pub fn indexes_unicode_text(&self) -> bool {
-        let mut columns = self.indexes.iter().flat_map(|index| &index.columns);
-        columns.any(|column| self.columns[*column].ty.collation().is_some_and(Collation::has_unicode_weights))
+    /// Returns whether one of the columns has a collation that has got other weights in `version`.
+    fn has_text_of_version(&self, mut columns: impl Iterator<Item = usize>, version: u8) -> bool {
+        columns.any(|at| self.columns[at].ty.collation().is_some_and(|it| it.changes_in(version)))
+    }
+    fn indexes_text_of_version(&self, version: u8) -> bool {
+        self.has_text_of_version(self.indexes.iter().flat_map(|index| index.columns.iter().copied()), version)
+    }
+    /// Returns whether the version of the weights matters to any index.
+    pub fn indexes_weighted_text(&self) -> bool {
+        WEIGHT_VERSIONS.into_iter().any(|version| self.indexes_text_of_version(version))
+    }
+    /// Returns whether an index has the weights that `version` replaces.
+    fn lacks_version(&self, version: u8) -> bool {
+        self.collation_version < version && self.indexes_text_of_version(version)
+    }
+    /// Returns the first version that needs a rebuild of the table.
+    pub fn first_missing_version(&self) -> Option<u8> {
+        WEIGHT_VERSIONS.into_iter().find(|version| self.lacks_version(*version))
     }
     pub fn has_legacy_weights(&self) -> bool {
-        self.collation_version < COLLATION_VERSION && self.indexes_unicode_text()
+        self.first_missing_version().is_some()
     }
-    /// Returns whether the weights decide which rows of `parent` one of this table's foreign keys refers to.
-    pub fn depends_on_weights(&self, key: &ForeignKey, parent: &TableDef) -> bool {
-        let has_weights =
-            |at: usize| self.columns[at].ty.collation().is_some_and(Collation::has_unicode_weights);
-        parent.indexes_unicode_text() && column_ordinals(self, &key.columns).into_iter().any(has_weights)
+    /// Returns the last version whose weights an index has.
+    pub fn last_used_version(&self) -> u8 {
+        self.last_version_up_to(self.collation_version)
     }
-    /// Selects the version for indexes that are about to be built. Earlier releases can still read a table that
-    /// does not need the current one.
-    pub fn select_collation_version(&mut self, allows_current: bool) {
-        let is_current = allows_current && self.indexes_unicode_text();
-        self.collation_version = if is_current { COLLATION_VERSION } else { LEGACY_VERSION };
+    fn last_version_up_to(&self, limit: u8) -> u8 {
+        let is_used = |version: &u8| *version <= limit && self.indexes_text_of_version(*version);
+        WEIGHT_VERSIONS.into_iter().rfind(is_used).unwrap_or(LEGACY_VERSION)
+    }
+    /// Returns the versions that decide which rows of `parent` one of this table's foreign keys refers to.
+    pub fn deciding_versions<'t>(
+        &'t self,
+        key: &'t ForeignKey,
+        parent: &'t TableDef,
+    ) -> impl Iterator<Item = u8> + 't {
+        WEIGHT_VERSIONS.into_iter().filter(move |version| {
+            parent.indexes_text_of_version(*version)
+                && self.has_text_of_version(column_ordinals(self, &key.columns).into_iter(), *version)
+        })
+    }
+    /// Returns whether `parent` compares the values of one of this table's foreign keys by old weights.
+    pub fn depends_on_legacy_weights(&self, key: &ForeignKey, parent: &TableDef) -> bool {
+        parent.has_legacy_weights()
+            && self.deciding_versions(key, parent).any(|version| parent.collation_version < version)
+    }
+    /// Returns whether this table and `parent` compare the values of a foreign key by different weights.
+    pub fn has_mixed_weights(&self, key: &ForeignKey, parent: &TableDef) -> bool {
+        let differs = |version| self.lacks_version(version) != parent.lacks_version(version);
+        self.collation_version != parent.collation_version && self.deciding_versions(key, parent).any(differs)
+    }
+    /// Selects the version, up to `limit`, for indexes that are about to be built. Earlier releases can still read a
+    /// table that does not need a later one.
+    pub fn select_collation_version(&mut self, limit: u8) {
+        self.collation_version = self.last_version_up_to(limit);
         self.apply_collation_version();
     }
     /// Makes the columns compare as the indexes are sorted. Call it after changing either.
     pub fn apply_collation_version(&mut self) {
-        let legacy = self.has_legacy_weights();
+        let missing = WEIGHT_VERSIONS.map(|version| self.lacks_version(version).then_some(version));
         for collation in self.columns.iter_mut().filter_map(|column| column.ty.collation_mut()) {
-            collation.set_legacy_weights(legacy);
+            let first = missing.into_iter().flatten().find(|version| collation.changes_in(*version));
+            collation.set_weights_version(first.map_or(u8::MAX, |version| version - 1));
         }
     }
 }

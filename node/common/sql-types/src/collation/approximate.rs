@@ -1,4 +1,4 @@
-//! Approximate weights, for character sets other than Unicode and for indexes that earlier releases built.
+//! Approximate weights, for the few collations without exact ones and for indexes that earlier releases built.
 //! Stored keys depend on them.
 
 use std::cmp::Ordering;

@@ -1,8 +1,8 @@
 //! Chooses a table's collation weights ([`node_tables::sort_order`]) so that both sides of a foreign key
 //! agree on which strings are equal.
 //!
-//! - A table with the current weights keeps them.
-//! - Any other table gets them when it is created, truncated or rebuilt, unless a foreign key on text links it to a
+//! - A table never goes back to older weights.
+//! - It gets the current ones when it is created, truncated or rebuilt, unless a foreign key on text links it to a
 //!   table that keeps the old weights. [`super::upgrade`] rebuilds linked tables together.
 //! - No statement links tables with different weights. Release 0.2.0 did, and [`crate::foreign_keys`] handles those.
 
@@ -22,16 +22,27 @@ use super::check_table::describe_row;
 use super::foreign_keys::references_table;
 use crate::foreign_keys::{comparison_key, find_supporting_index, index_key_prefix, missing_parent_error};
 
-/// A foreign key on Unicode text, seen from one of its two tables.
+/// A foreign key on text, seen from one of its two tables.
 pub(super) struct TextLink {
     pub(super) key: ForeignKey,
     pub(super) other: TableDef,
     other_is_child: bool,
+    /// The versions of the weights that matter to the key's columns.
+    versions: Vec<u8>,
 }
 
 impl TextLink {
     pub(super) fn is_mixed(&self, table: &TableDef) -> bool {
-        self.other.has_legacy_weights() != table.has_legacy_weights()
+        match self.other_is_child {
+            true => self.other.has_mixed_weights(&self.key, table),
+            false => table.has_mixed_weights(&self.key, &self.other),
+        }
+    }
+
+    /// Returns the first version that the table cannot get without the other one.
+    pub(super) fn blocked_version(&self) -> Option<u8> {
+        let is_blocked = |version: &u8| self.other.collation_version < *version;
+        self.versions.iter().copied().find(is_blocked).filter(|_| self.other.has_legacy_weights())
     }
 
     fn is_same_constraint(&self, link: &Self) -> bool {
@@ -40,7 +51,7 @@ impl TextLink {
 
     /// Returns the table with the old weights, if only one of the two has them.
     pub(super) fn legacy_side<'t>(&'t self, table: &'t TableDef) -> &'t TableDef {
-        if table.has_legacy_weights() { table } else { &self.other }
+        if table.collation_version < self.other.collation_version { table } else { &self.other }
     }
 
     fn to_mixed_weights_error(&self, table: &TableDef) -> SqlError {
@@ -57,22 +68,21 @@ impl TextLink {
     }
 }
 
-/// Returns the foreign keys on Unicode text between `table` and other tables, in both directions.
+/// Returns the foreign keys on text between `table` and other tables, in both directions.
 pub(super) fn text_links(
     txn: &mut dyn StoreTxn,
     table: &TableDef,
     mode: ReadMode,
 ) -> SqlResult<Vec<TextLink>> {
     let mut links = Vec::new();
-    if table.temporary.is_some() || !table.indexes_unicode_text() {
+    if table.temporary.is_some() || !table.indexes_weighted_text() {
         return Ok(links);
     }
     for key in table.foreign_keys.iter().filter(|key| !references_table(key, table)) {
         let Some(row) = txn.get(&table_key(&key.parent_database, &key.parent_table), mode)? else { continue };
         let other = decode(&row)?;
-        if table.depends_on_weights(key, &other) {
-            links.push(TextLink { key: key.clone(), other, other_is_child: false });
-        }
+        let versions = table.deciding_versions(key, &other).collect();
+        links.push(TextLink { key: key.clone(), other, other_is_child: false, versions });
     }
     let own_key = table_key(&table.database, &table.name);
     let quoted_name = serde_json::to_vec(&table.name).map_err(SqlError::internal)?;
@@ -83,13 +93,15 @@ pub(super) fn text_links(
         }
         let other: TableDef = decode(&row)?;
         let keys = other.foreign_keys.iter();
-        let keys = keys.filter(|key| references_table(key, table) && other.depends_on_weights(key, table));
+        let keys = keys.filter(|key| references_table(key, table));
         links.extend(keys.map(|key| TextLink {
             key: key.clone(),
             other: other.clone(),
             other_is_child: true,
+            versions: other.deciding_versions(key, table).collect(),
         }));
     }
+    links.retain(|link| !link.versions.is_empty());
     Ok(links)
 }
 
@@ -155,15 +167,17 @@ impl DdlExecutor<'_> {
         upgraded: &[TableName],
     ) -> SqlResult<()> {
         let links = outside_links(txn, new, upgraded)?;
-        if rewrites_keys || old.is_none_or(|old| !old.indexes_unicode_text() && !old.needs_index_rebuild()) {
-            let has_current = old.is_some_and(|old| old.indexes_unicode_text() && !old.has_legacy_weights());
-            let is_held_back = links.iter().any(|link| link.other.has_legacy_weights());
-            if is_held_back && upgraded.len() > 1 {
+        let kept = old.filter(|_| !rewrites_keys);
+        if kept.is_some_and(TableDef::needs_index_rebuild) {
+            new.apply_collation_version();
+        } else {
+            let blocked = links.iter().filter_map(TextLink::blocked_version).min();
+            if blocked.is_some() && upgraded.len() > 1 {
                 return Err(SqlError::stale_definition());
             }
-            new.select_collation_version(has_current || !is_held_back && self.supports_unicode_weights()?);
-        } else {
-            new.apply_collation_version();
+            let blocked = blocked.into_iter().chain(kept.and_then(TableDef::first_missing_version));
+            let limit = blocked.map(|version| version - 1).fold(self.supported_collation_version()?, u8::min);
+            new.select_collation_version(limit.max(old.map_or(0, TableDef::last_used_version)));
         }
         reject_new_mixed_links(txn, (old, new), links, !upgraded.is_empty())
     }
@@ -171,23 +185,29 @@ impl DdlExecutor<'_> {
     /// Fails with 1452 if a rebuild changes the weights of `old` so that a child row no longer equals its parent row.
     /// The table must be read-only, which also stops the writers of its children.
     pub(super) fn check_children_keep_parents(&mut self, old: &TableDef, new: &TableDef) -> SqlResult<()> {
-        if !old.has_legacy_weights() || !new.indexes_unicode_text() || new.has_legacy_weights() {
+        if old.first_missing_version().is_none_or(|version| new.collation_version < version) {
             return Ok(());
         }
         for link in self.transaction(|_, txn| text_links(txn, old, ReadMode::Latest))? {
-            if link.other_is_child {
-                self.check_references(&link.other, &link.key, old)?;
+            if link.other_is_child && link.other.depends_on_legacy_weights(&link.key, old) {
+                self.check_references(&link.other, &link.key, old, new.collation_version)?;
             }
         }
         let mut own = old.foreign_keys.iter().filter(|key| {
             references_table(key, old)
-                && old.depends_on_weights(key, old)
+                && old.depends_on_legacy_weights(key, old)
                 && new.foreign_keys.iter().any(|kept| kept.name == key.name)
         });
-        own.try_for_each(|key| self.check_references(old, key, old))
+        own.try_for_each(|key| self.check_references(old, key, old, new.collation_version))
     }
 
-    fn check_references(&mut self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
+    fn check_references(
+        &mut self,
+        child: &TableDef,
+        key: &ForeignKey,
+        parent: &TableDef,
+        version: u8,
+    ) -> SqlResult<()> {
         let referenced = column_ordinals(parent, &key.parent_columns);
         // Without a usable index, no child row has a parent to lose.
         let Some(index) =
@@ -196,7 +216,7 @@ impl DdlExecutor<'_> {
             return Ok(());
         };
         let mut upgraded = parent.clone();
-        upgraded.select_collation_version(true);
+        upgraded.select_collation_version(version);
         let search = ParentSearch { parent, upgraded: &upgraded, index, referenced: &referenced };
         let columns = column_ordinals(child, &key.columns);
         let mut position = RowBatches::of_table(child.id);

@@ -5,12 +5,13 @@
 //! ([`super::collation_weights`]). A crash leaves them all unchanged, and the next writer starts again.
 
 use node_sql_parser::ast::AlterAction;
+use node_sql_types::collation::{CHARSET_VERSION, UNICODE_VERSION};
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::schema::TableName;
 use node_store_api::row_store::{ReadMode, StoreTxn};
 use node_tables::catalog_rows::{all_tables_range, decode, scan_all};
 use node_tables::definition::TableDef;
-use node_tables::format_versions::UNICODE_WEIGHTS;
+use node_tables::format_versions::{CHARSET_WEIGHTS, UNICODE_WEIGHTS};
 
 use super::DdlExecutor;
 use super::collation_weights::text_links;
@@ -54,8 +55,17 @@ fn read_all_tables(txn: &mut dyn StoreTxn, mode: ReadMode) -> SqlResult<Vec<Tabl
 }
 
 impl DdlExecutor<'_> {
-    pub(crate) fn supports_unicode_weights(&self) -> SqlResult<bool> {
-        self.host.all_instances_support_format(UNICODE_WEIGHTS)
+    pub(crate) fn supports_current_weights(&self) -> SqlResult<bool> {
+        self.host.all_instances_support_format(CHARSET_WEIGHTS)
+    }
+
+    /// Returns the last version of the weights that all instances can read.
+    pub(super) fn supported_collation_version(&self) -> SqlResult<u8> {
+        if self.supports_current_weights()? {
+            return Ok(CHARSET_VERSION);
+        }
+        let supports_unicode = self.host.all_instances_support_format(UNICODE_WEIGHTS)?;
+        Ok(if supports_unicode { UNICODE_VERSION } else { UNICODE_VERSION - 1 })
     }
 
     /// Returns the tables that are stored in an older format.
@@ -104,7 +114,7 @@ impl DdlExecutor<'_> {
             let (mut group, mut visited) = (vec![table.clone()], 0);
             while let Some(member) = group.get(visited) {
                 for link in text_links(txn, member, ReadMode::Latest)? {
-                    if link.other.has_legacy_weights() && group.iter().all(|known| known.id != link.other.id)
+                    if link.blocked_version().is_some() && group.iter().all(|known| known.id != link.other.id)
                     {
                         group.push(link.other);
                     }
@@ -138,7 +148,7 @@ impl DdlExecutor<'_> {
         let changes: Vec<&AlterAction> = actions.iter().filter(|action| !is_option(action)).collect();
         if !matches!(changes[..], [AlterAction::Force])
             || !table.has_legacy_weights()
-            || !self.supports_unicode_weights()?
+            || !self.supports_current_weights()?
         {
             return Ok(table);
         }

@@ -65,7 +65,7 @@ impl SessionManager {
         session.with_ddl_executor(|executor| executor.collect_garbage())?;
         let mut survey = self.publish_survey(&mut session, |name| skipped.contains(name))?;
         // While an earlier release runs, new tables are stored in its format too.
-        let is_upgraded = session.with_ddl_executor(|executor| executor.supports_unicode_weights())?;
+        let is_upgraded = session.with_ddl_executor(|executor| executor.supports_current_weights())?;
         let mut failed = None;
         for table in survey.outdated.iter().filter(|table| is_upgraded || table.needs_index_rebuild()) {
             if !self.is_writer_in(term) {

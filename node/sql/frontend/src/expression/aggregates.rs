@@ -557,6 +557,7 @@ impl Binder<'_> {
 pub(crate) fn collate_suffix(value: &TypedExpr) -> Sql {
     let collation = value.ty.sqlite_collation();
     match collation {
+        _ if value.ty == ColumnType::Json => Sql::collation("json"),
         _ if value.implied_collation() == Some(collation) => Sql::default(),
         // Without an explicit BINARY, SQLite would use a COLLATE or a column's collation from inside the expression.
         "BINARY" if !value.sql().has_collate() && value.collation().is_none() => Sql::default(),

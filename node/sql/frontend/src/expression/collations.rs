@@ -63,7 +63,7 @@ impl DerivedCollation {
         } else if self.collation == other.collation {
             // The old weights win on either side, because a unique index with them can hold values that the current
             // ones cannot tell apart.
-            if other.collation.has_legacy_weights() { other } else { self }
+            if other.collation.weights_version() < self.collation.weights_version() { other } else { self }
         } else if self.coercibility == Coercibility::Sysconst {
             self
         } else if self.coercibility == Coercibility::Explicit {

@@ -171,6 +171,7 @@ pub(crate) fn max_char_length(ty: &ColumnType) -> u32 {
 /// Returns ` COLLATE x` for a type that is not compared bytewise.
 pub(crate) fn collate_clause(ty: &ColumnType) -> Sql {
     match ty.sqlite_collation() {
+        _ if *ty == ColumnType::Json => Sql::collation("json"),
         "BINARY" => Sql::default(),
         collation => Sql::collation(collation),
     }

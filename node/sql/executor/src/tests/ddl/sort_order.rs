@@ -1,6 +1,6 @@
-//! The upgrade of indexes to Unicode's collation weights.
+//! The upgrade of indexes to MySQL's collation weights.
 
-use node_tables::format_versions::UNICODE_WEIGHTS;
+use node_tables::format_versions::{CHARSET_WEIGHTS, UNICODE_WEIGHTS};
 
 use crate::tests::TestServer;
 
@@ -38,4 +38,49 @@ fn tables_keep_their_weights_until_they_can_be_rebuilt() {
     assert_eq!(client.error("ALTER TABLE twins FORCE").0, 1062);
     client.run("DELETE FROM twins WHERE n = '🍺'; ALTER TABLE twins FORCE");
     assert_eq!(client.rows("SELECT n FROM twins WHERE n = '🍺'"), "🍣");
+}
+
+#[test]
+fn indexes_in_other_character_sets_find_their_rows_before_and_after_the_upgrade() {
+    let mixed = TestServer::with_peer_format(CHARSET_WEIGHTS - 1);
+    mixed.client().run(
+        "CREATE TABLE words (w VARCHAR(9) CHARSET latin2 PRIMARY KEY, name VARCHAR(9) UNIQUE);
+         CREATE TABLE uses (w VARCHAR(9) CHARSET latin2, FOREIGN KEY (w) REFERENCES words (w) ON DELETE CASCADE);
+         CREATE TABLE named (name VARCHAR(9), FOREIGN KEY (name) REFERENCES words (name) ON DELETE CASCADE);
+         CREATE TABLE kana (k VARCHAR(9) COLLATE utf8mb4_ja_0900_as_cs PRIMARY KEY);
+         INSERT INTO words VALUES ('čas', 'Євген'), ('dům', 'Юрій'); INSERT INTO uses VALUES ('ČAS');
+         INSERT INTO named VALUES ('євген'); INSERT INTO kana VALUES ('あ'), ('ア')",
+    );
+    let upgraded = TestServer::with_store(&mixed.store);
+    let mut client = upgraded.client();
+    client.run("CREATE TABLE later (w VARCHAR(9) CHARSET latin2, FOREIGN KEY (w) REFERENCES words (w))");
+    for without_accent in ["1", "0"] {
+        assert_eq!(client.rows("SELECT COUNT(*) FROM words WHERE w = 'cas'"), without_accent);
+        assert_eq!(client.rows("SELECT w FROM words JOIN uses USING (w) JOIN named USING (name)"), "čas");
+        assert_eq!(client.rows("SELECT w FROM words WHERE w LIKE 'D%'"), "dům");
+        assert_eq!(client.rows("SELECT k FROM kana WHERE k = 'ア'"), "ア");
+        assert_eq!(client.rows("CHECK TABLE named"), "test.named,check,status,OK");
+        upgraded.sessions().start_takeover_cleanup().expect("a thread").join().expect("no panic");
+    }
+    client.run("INSERT INTO words VALUES ('cas', NULL); DELETE FROM words WHERE w = 'čas'");
+    assert_eq!(client.rows("SELECT (SELECT COUNT(*) FROM uses), (SELECT COUNT(*) FROM named)"), "0,0");
+    assert_eq!(client.rows("CHECK TABLE later"), "test.later,check,status,OK");
+    assert_eq!(client.error("ALTER TABLE kana FORCE").0, 1062);
+}
+
+#[test]
+fn child_row_that_would_lose_its_parent_keeps_the_old_weights_in_both_tables() {
+    let mixed = TestServer::with_peer_format(CHARSET_WEIGHTS - 1);
+    mixed.client().run(
+        "CREATE TABLE words (w VARCHAR(9) PRIMARY KEY) CHARSET latin2; INSERT INTO words VALUES ('čas');
+         CREATE TABLE uses (w VARCHAR(9), FOREIGN KEY (w) REFERENCES words (w)) CHARSET latin2;
+         INSERT INTO uses VALUES ('cas')",
+    );
+    let upgraded = TestServer::with_store(&mixed.store);
+    upgraded.sessions().start_takeover_cleanup().expect("a thread").join().expect("no panic");
+    let mut client = upgraded.client();
+    assert_eq!(client.error("DELETE FROM words").0, 1451);
+    assert_eq!(client.error("ALTER TABLE words FORCE").0, 1452);
+    client.run("UPDATE uses SET w = 'čas'; ALTER TABLE words FORCE");
+    assert_eq!(client.error("INSERT INTO uses VALUES ('cas')").0, 1452);
 }
