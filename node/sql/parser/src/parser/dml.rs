@@ -8,7 +8,8 @@ use node_sql_types::name_case::fold_name;
 use super::Parser;
 use crate::ast::{
     Assignment, CollationSpec, Command, ExprKind, InsertKind, InsertStatement, InsertValues, IntoTarget,
-    LoadDataFormat, LoadDataSource, QualifiedName, RowSelectionClauses, Statement, TableRef, WithClause,
+    Limit, LoadDataFormat, LoadDataSource, QualifiedName, RowSelectionClauses, Statement, TableRef,
+    WithClause,
 };
 
 impl Parser<'_> {
@@ -226,7 +227,8 @@ impl Parser<'_> {
     ) -> SqlResult<RowSelectionClauses> {
         let filter = self.parse_if_keyword("WHERE", Self::parse_expr)?;
         let order_by = self.parse_order_by()?;
-        let limit = self.parse_limit()?;
+        let limit =
+            self.parse_if_keyword("LIMIT", |p| Ok(Limit { count: p.parse_limit_value()?, offset: None }))?;
         Ok(RowSelectionClauses { ignore, with, tables, filter, order_by, limit, assigns_variables: false })
     }
 

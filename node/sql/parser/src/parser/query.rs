@@ -1,5 +1,7 @@
 //! Parsing of queries: SELECT, set operations, WITH and the FROM clause.
 
+use std::collections::HashSet;
+
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
 
@@ -65,6 +67,10 @@ impl Parser<'_> {
                 (p.parse_folded_identifier()?, p.parse_optional_paren_list(Self::parse_identifier)?);
             Ok(Cte { name, columns, query: *p.parse_after_keyword("AS", Self::parse_subquery)? })
         })?;
+        let mut names = HashSet::new();
+        if let Some(repeated) = queries.iter().find(|query| !names.insert(&query.name)) {
+            return Err(SqlError::non_unique_table_alias(&repeated.name));
+        }
         Ok(WithClause { recursive, queries })
     }
 
@@ -123,7 +129,7 @@ impl Parser<'_> {
     }
 
     /// Parses an optional LIMIT clause.
-    pub(crate) fn parse_limit(&mut self) -> SqlResult<Option<Limit>> {
+    fn parse_limit(&mut self) -> SqlResult<Option<Limit>> {
         self.parse_if_keyword("LIMIT", |p| {
             let first = p.parse_limit_value()?;
             if p.skip_op(",") {
@@ -133,7 +139,7 @@ impl Parser<'_> {
         })
     }
 
-    fn parse_limit_value(&mut self) -> SqlResult<Expr> {
+    pub(super) fn parse_limit_value(&mut self) -> SqlResult<Expr> {
         match self.peek() {
             // An identifier here is a variable of a stored program.
             TokenKind::Int(digits) if digits.parse::<u64>().is_ok() => self.parse_primary(),

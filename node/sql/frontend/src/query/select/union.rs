@@ -271,6 +271,9 @@ impl Binder<'_> {
         let column = |(l, r): (&ColumnMeta, &ColumnMeta)| {
             let [a, b] = [l, r].map(placeholder_for_column);
             let mut meta = ColumnMeta::expression(l.name.clone(), self.unify_types(&[&a, &b]));
+            if let (ColumnType::Binary(one), ColumnType::Binary(other)) = (&l.ty, &r.ty) {
+                meta.ty = ColumnType::Binary(*one.max(other));
+            }
             match &mut meta.ty {
                 ColumnType::Int { width: width @ Some(_), unsigned: false, .. } => *width = None,
                 // A column created from the result must fit the longest value at the maximum bytes per
@@ -315,7 +318,10 @@ impl Binder<'_> {
                 // instead of its bytes.
                 value.ty = ColumnType::BIGINT_UNSIGNED;
             }
-            let mut form = value.coerce_to(ty);
+            let mut form = match (&column.ty, ty) {
+                (ColumnType::Binary(own), ColumnType::Binary(length)) if own < length => value.cast(ty).sql(),
+                _ => value.coerce_to(ty),
+            };
             let from = type_class(&column.ty);
             same &= form == value.sql() && (from == type_class(ty) || from == TypeClass::Null);
             same &= from != TypeClass::Text
