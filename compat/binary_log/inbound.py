@@ -72,8 +72,7 @@ SCRIPTS = {
         "UPDATE t SET made = '2020-01-09 01:00' WHERE n = 2",
     ],
     "rebuilds that only an empty table allows": [
-        "CREATE TABLE t (id INT) PARTITION BY KEY (id) PARTITIONS 2",
-        "ALTER TABLE t TRUNCATE PARTITION p0",
+        "CREATE TABLE t (id INT)",
         "SET auto_increment_increment = 5",
         "ALTER TABLE t ADD serial INT AUTO_INCREMENT, ADD KEY (serial)",
     ],
@@ -102,6 +101,11 @@ SCRIPTS = {
         "CREATE TABLE t (a INT)",
         "ALTER TABLE t ADD b TEXT FIRST",
         "INSERT INTO t VALUES ('b', 1)",
+    ],
+    "a truncated KEY partition": [
+        "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY KEY (id) PARTITIONS 4",
+        "INSERT INTO t VALUES (1), (2), (3), (4), (5), (6), (7), (8)",
+        "ALTER TABLE t TRUNCATE PARTITION p0",
     ],
     "an exchanged partition": [
         "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2",
@@ -176,7 +180,6 @@ SCRIPTS = {
     ],
 }
 INSERT = "INSERT INTO t (id, doc) VALUES (5, '{\"a\": 1}')"
-PARTITION = "ALTER TABLE t PARTITION BY KEY (id) PARTITIONS 2"
 
 
 def unlogged(*statements: str) -> list[str]:
@@ -220,12 +223,6 @@ REFUSALS = {
             "SET sql_log_bin = 1",
             "ALTER TABLE t ENGINE = InnoDB, ADD serial INT AUTO_INCREMENT UNIQUE",
         ],
-        1235,
-        1,
-    ),
-    "a KEY partition": (
-        [PARTITION],
-        [*unlogged(PARTITION), "ALTER TABLE t TRUNCATE PARTITION p0"],
         1235,
         1,
     ),

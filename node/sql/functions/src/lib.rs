@@ -27,6 +27,7 @@ mod json_schema;
 mod json_table;
 mod number;
 mod number_format;
+mod partition_hash;
 mod regexp;
 mod regexp_syntax;
 mod result_limits;
@@ -85,6 +86,7 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (&[], regexp::HELPERS, DETERMINISTIC, true),
     (string::FUNCTIONS, string::HELPERS, DETERMINISTIC, true),
     (&[], assignment::HELPERS, DETERMINISTIC, false),
+    (&[], partition_hash::HELPERS, DETERMINISTIC, false),
     (&[], clock::HELPERS, DETERMINISTIC, false),
     (geometry::FUNCTIONS, &[], DETERMINISTIC, false),
     (session_info::FUNCTIONS, session_info::HELPERS, DETERMINISTIC, false),

@@ -36,6 +36,9 @@ pub struct PartitioningFunction {
     /// The columns of RANGE COLUMNS, LIST COLUMNS or KEY partitioning. An empty KEY list means the primary
     /// key.
     pub columns: Vec<String>,
+    /// `KEY ALGORITHM = 1`, which hashes numbers and dates as MySQL 5.1 did.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_old_hash: bool,
 }
 
 /// The VALUES clause of a partition.
@@ -111,7 +114,9 @@ impl Display for PartitioningFunction {
         match &self.expression {
             Some(expression) => write!(f, "{linear}{} ({expression})", self.method.name()),
             None if self.method == PartitionMethod::Key => {
-                write!(f, "{linear}KEY ({})", format_column_list(&self.columns))
+                let algorithm =
+                    if self.uses_old_hash { "*/ /*!50611 ALGORITHM = 1 */ /*!50100 " } else { "" };
+                write!(f, "{linear}KEY {algorithm}({})", format_column_list(&self.columns))
             }
             None => write!(f, "{}  COLUMNS({})", self.method.name(), format_column_list(&self.columns)),
         }

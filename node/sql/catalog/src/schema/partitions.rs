@@ -17,7 +17,12 @@ fn partition_key_expressions(function: &PartitioningFunction, table: &TableDef) 
     if let Some(expression) = &function.expression {
         return vec![format!("({expression})")];
     }
-    partitioning_columns(function, table).iter().map(|name| quote_identifier(name)).collect()
+    let mut columns = partitioning_columns(function, table);
+    if function.method == PartitionMethod::Key {
+        // MySQL hashes the columns in the table's order.
+        columns.sort_by_key(|name| table.column(name));
+    }
+    columns.iter().map(|name| quote_identifier(name)).collect()
 }
 
 /// Returns the partitioning columns, defaulting to the primary key. Columns inside an expression are not
@@ -35,7 +40,7 @@ pub fn partitioning_columns(function: &PartitioningFunction, table: &TableDef) -
 fn hash_predicate(function: &PartitioningFunction, table: &TableDef, number: usize, count: usize) -> String {
     let terms = partition_key_expressions(function, table).join(",");
     let term = match function.method {
-        PartitionMethod::Key => format!("CRC32(CONCAT_WS(',',{terms}))"),
+        PartitionMethod::Key => format!("borealis_key_hash({},{terms})", function.uses_old_hash),
         // MySQL's HASH partitioning treats NULL as the smallest BIGINT.
         _ => format!("COALESCE({terms},-9223372036854775808)"),
     };

@@ -14,11 +14,10 @@ use node_sql_catalog::replication::SourceRecord;
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_parser::StatementFacts;
-use node_sql_parser::ast::{AlterAction, PartitionChange};
+use node_sql_parser::ast::AlterAction;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_string;
 use node_sql_types::schema::TableName;
-use node_sql_types::schema::partitions::PartitionMethod;
 use node_store_api::keys::{ROW_INDEX, index_range, key_after};
 use node_store_api::row_store::{LockWait, ReadMode, StoreTxn, TxnOptions};
 use node_tables::catalog_rows::{database_key, table_key};
@@ -225,15 +224,6 @@ impl LoggedDdl {
         variables: &SessionVariables,
         has_same_order: bool,
     ) -> SqlResult<bool> {
-        // KEY partitioning uses another hash function than MySQL.
-        let truncates_partitions = self.actions().iter().any(|action| {
-            matches!(action, AlterAction::Partitions(PartitionChange::Truncate(names)) if !names.is_empty())
-        });
-        let mut rules =
-            change.new.partitioning.iter().flat_map(|all| all.subpartition_rule.iter().chain([&all.rule]));
-        if truncates_partitions && rules.any(|rule| rule.method == PartitionMethod::Key) {
-            return Ok(true);
-        }
         match self.copied_rows {
             None => Ok(false),
             Some(CopiedRows::Unrepeatable) => Ok(true),

@@ -10,7 +10,6 @@ use node_error_codes::{
 use node_schema_change::{CatalogSession, ChangePlan, ChangeSteps, RowBatches, TableChange};
 use node_sql_catalog::schema::partitions::predicate_for_names;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::schema::partitions::PartitionMethod;
 use node_sql_types::schema::{ColumnDef, TableName};
 use node_store_api::row_store::{Key, ReadMode, StoreTxn};
 use node_tables::definition::{IndexDef, TableDef};
@@ -112,10 +111,6 @@ impl DdlExecutor<'_> {
                 ER_PARTITION_INSTEAD_OF_SUBPARTITION,
                 "Subpartitioned table, use subpartition instead of partition",
             ));
-        }
-        // MySQL's hash function would select other rows.
-        if all.subpartition_rule.iter().chain([&all.rule]).any(|rule| rule.method == PartitionMethod::Key) {
-            return Err(SqlError::unsupported("EXCHANGE PARTITION with KEY partitioning"));
         }
         if !has_same_structure(table, other) {
             return Err(SqlError::new(ER_TABLES_DIFFERENT_METADATA, "Tables have different definitions"));

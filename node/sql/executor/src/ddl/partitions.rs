@@ -445,8 +445,10 @@ pub(super) fn deleted_rows_condition(
 ) -> SqlResult<Option<String>> {
     let (PartitionChange::Drop(names) | PartitionChange::Truncate(names)) = change else { return Ok(None) };
     let partitioning = table.partitioning.as_ref().ok_or_else(not_partitioned_error)?;
-    let all: Vec<String> = partitioning.partitions.iter().map(|one| one.name.clone()).collect();
-    predicate_for_names(partitioning, table, if names.is_empty() { &all } else { names }).map(Some)
+    if names.is_empty() {
+        return Ok(Some("TRUE".to_owned()));
+    }
+    predicate_for_names(partitioning, table, names).map(Some)
 }
 
 /// Deletes the rows of dropped or truncated partitions. Their AUTO_INCREMENT values stay used.

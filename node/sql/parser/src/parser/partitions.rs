@@ -92,19 +92,20 @@ impl Parser<'_> {
             Some("KEY") => PartitionMethod::Key,
             _ => return Err(self.unexpected()),
         };
+        let mut uses_old_hash = false;
         if by == PartitionMethod::Key && self.skip_word("ALGORITHM") {
             self.expect_op("=")?;
-            self.parse_unsigned()?;
+            uses_old_hash = self.parse_unsigned()? == 1;
         }
         if by == PartitionMethod::Key || by != PartitionMethod::Hash && self.skip_word("COLUMNS") {
             let columns = self.parse_paren_list_or_empty(Self::parse_identifier)?;
-            return Ok(PartitioningFunction { method: by, linear, expression: None, columns });
+            return Ok(PartitioningFunction { method: by, linear, expression: None, columns, uses_old_hash });
         }
         let expression = self.in_parens(Self::parse_expr)?;
         let printed =
             if is_valid_partition_expr(&expression) { print_definition_expr(&expression) } else { None };
         let expression = Some(printed.ok_or_else(SqlError::partition_function_is_not_allowed)?);
-        Ok(PartitioningFunction { method: by, linear, expression, columns: Vec::new() })
+        Ok(PartitioningFunction { method: by, linear, expression, columns: Vec::new(), uses_old_hash })
     }
 
     /// Parses `PARTITION name VALUES …`.

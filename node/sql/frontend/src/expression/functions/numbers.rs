@@ -1,7 +1,7 @@
 //! Numeric functions that need custom binding.
 
 use node_sql_parser::ast::{BinaryOp, FunctionCall};
-use node_sql_types::error::SqlResult;
+use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, Value};
 
 use super::{CustomFunction, custom};
@@ -11,7 +11,7 @@ use crate::expression::type_rules::{
     TypeClass, arithmetic_result_type, decimal, precision_and_scale, type_class,
 };
 use crate::expression::typed_expr::TypedExpr;
-use crate::sql::{Sql, sql};
+use crate::sql::{Sql, quote_text, sql};
 
 pub(super) const FUNCTIONS: &[CustomFunction] = &[
     custom("abs(real:result) any, overflows", |binder, call| {
@@ -22,6 +22,21 @@ pub(super) const FUNCTIONS: &[CustomFunction] = &[
     })
     .length_of_first_operand(),
     custom("bin oct", |binder, call| binder.bind_base_conversion(call)),
+    // `borealis_key_hash(uses_old_hash, column, …)` is the hash of PARTITION BY KEY.
+    custom("borealis_key_hash(any, any, …) int!", |binder, call| {
+        let args = binder.bind_args(call)?;
+        let types: Vec<&ColumnType> = args[1..].iter().map(|column| &column.ty).collect();
+        let types = quote_text(&serde_json::to_string(&types).map_err(SqlError::internal)?);
+        let values = args[1..].iter().map(|column| match column.ty {
+            ColumnType::Timestamp(digits) => binder
+                .utc_column(column)
+                .unwrap_or_else(|| sql!("timestamp_to_utc({},{})", column.sql(), digits)),
+            ColumnType::Enum { .. } | ColumnType::Set { .. } => column.as_string(),
+            _ => column.sql(),
+        });
+        let sql = sql!("key_hash({},{},{})", args[0].sql(), types, Sql::join(values, ","));
+        Ok(TypedExpr::new(sql, ColumnType::BIGINT).not_null())
+    }),
     custom("bit_count", |binder, call| {
         let mut args = binder.bind_args(call)?;
         // For a binary string, BIT_COUNT counts the bits of all its bytes.
