@@ -25,6 +25,7 @@ mod json_merge_search;
 mod json_path;
 mod json_schema;
 mod json_table;
+mod json_temporal;
 mod number;
 mod number_format;
 mod partition_hash;
@@ -97,6 +98,7 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (json_merge_search::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json_schema::FUNCTIONS, &[], DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json::FUNCTIONS, json::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (&[], json_temporal::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (&[], json_conversion::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (&[], json_merge_search::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
     (&[], json::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),

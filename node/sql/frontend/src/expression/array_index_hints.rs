@@ -63,7 +63,7 @@ impl Binder<'_> {
     }
 
     /// Returns the hidden column of a multi-valued index on `array`.
-    fn indexed_array(&self, array: &Expr) -> Option<Sql> {
+    pub(super) fn indexed_array(&self, array: &Expr) -> Option<Sql> {
         let (document, paths) = column_and_paths(array);
         let (source, position) = self.find_column_ref(document)?;
         let source = &self.scope().tables[source];

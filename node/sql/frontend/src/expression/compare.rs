@@ -55,7 +55,7 @@ impl Binder<'_> {
             && l != TypeClass::Null
             && r != TypeClass::Null
         {
-            return Ok((left.json_sort_key(), right.json_sort_key()));
+            return Ok(left.json_comparison_keys(right));
         }
         if let Some(parameter) = right.parameter_compared_with(left) {
             return Ok((left.sql(), parameter));
@@ -163,6 +163,7 @@ impl Binder<'_> {
     fn bind_compared_scalars(&mut self, left: &Expr, right: &Expr) -> SqlResult<(TypedExpr, TypedExpr)> {
         let mut operands = [self.bind_expr(left)?, self.bind_expr(right)?];
         booleans_as_json(&mut operands, [left, right]);
+        self.keep_temporals_cast_to_json(&mut operands, [left, right])?;
         let [mut one, mut other] = operands;
         one.inherit_collation(&other);
         other.inherit_collation(&one);

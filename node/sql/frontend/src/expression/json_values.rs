@@ -1,11 +1,13 @@
 //! Conversions between JSON values and other SQL values.
 
 use node_sql_parser::ast::{Expr, ExprKind};
+use node_sql_types::error::SqlResult;
 use node_sql_types::types::{ColumnType, LobKind, Value};
 
 use super::functions::is_boolean_expr;
 use super::type_rules::{TypeClass, type_class};
 use super::typed_expr::{TypedExpr, TypedExprKind};
+use crate::binder::Binder;
 use crate::sql::{Sql, sql};
 
 impl TypedExpr {
@@ -55,6 +57,29 @@ impl TypedExpr {
         }
     }
 
+    /// Returns the keys by which two values are compared as JSON.
+    pub(super) fn json_comparison_keys(&self, other: &Self) -> (Sql, Sql) {
+        let key = |one: &Self, other: &Self| match [one, other].map(|it| type_class(&it.ty).is_temporal()) {
+            [true, _] => sql!("temporal_weight({})", one.as_json_string()),
+            [_, true] if one.ty == ColumnType::Json => {
+                sql!("json_weight_beside_temporal(as_json({}),{})", one.as_document(), other.as_json_string())
+            }
+            _ => one.json_sort_key(),
+        };
+        (key(self, other), key(other, self))
+    }
+
+    /// If one value is JSON and the other a date or time, returns keys that can be computed in different queries. The
+    /// JSON value is then refused if it may be any date or time.
+    pub(super) fn separate_json_keys(&self, other: &Self) -> Option<(Sql, Sql)> {
+        if self.ty != ColumnType::Json && other.ty == ColumnType::Json {
+            return other.separate_json_keys(self).map(|(right, left)| (left, right));
+        }
+        let earliest = Self::literal(Value::Text("0000-00-00".to_owned()), ColumnType::Date);
+        (self.ty == ColumnType::Json && type_class(&other.ty).is_temporal())
+            .then(|| (self.json_comparison_keys(&earliest).0, self.json_comparison_keys(other).1))
+    }
+
     /// Returns a key that sorts in MySQL's JSON order. A non-JSON value is treated as a JSON scalar.
     pub(crate) fn json_sort_key(&self) -> Sql {
         match type_class(&self.ty) {
@@ -65,6 +90,29 @@ impl TypedExpr {
             }
             _ => sql!("scalar_weight({})", self.as_json_string()),
         }
+    }
+}
+
+impl Binder<'_> {
+    /// Undoes the cast of a date or time to JSON, which makes it a string, if it is compared with JSON or another one.
+    pub(super) fn keep_temporals_cast_to_json(
+        &mut self,
+        operands: &mut [TypedExpr; 2],
+        written: [&Expr; 2],
+    ) -> SqlResult<()> {
+        for (at, expr) in written.into_iter().enumerate() {
+            let other = &operands[1 - at].ty;
+            if let ExprKind::Cast(inner, ColumnType::Json) = &expr.kind
+                && (*other == ColumnType::Json || type_class(other).is_temporal())
+                && !inner.has_subquery()
+            {
+                let value = self.bind_expr(inner)?;
+                if type_class(&value.ty).is_temporal() {
+                    operands[at] = value;
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -43,3 +43,27 @@ fn binary_strings_keep_their_bytes_and_no_result_takes_all_memory() {
     assert_eq!(client.rows("SELECT HEX(CONCAT(x'ff00', 'a'))"), "FF0061");
     assert_eq!(client.rows("SELECT REPLACE(REPEAT('a', 10000), 'a', REPEAT('b', 10000))"), "NULL");
 }
+
+#[test]
+fn results_that_could_differ_from_mysqls_are_refused() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run(
+        "CREATE TABLE t (s CHAR(3) CHARSET gbk) PARTITION BY KEY (s) PARTITIONS 2; INSERT INTO t VALUES ('a');
+         SET @arctic = ST_GeomFromText('POLYGON((80 0,80 120,80 -120,80 0))', 4326),
+             @one = ST_GeomFromText('POLYGON((40 0,40 2,42 2,42 0,40 0))', 4326),
+             @other = ST_GeomFromText('POLYGON((41 1,41 3,43 3,43 1,41 1))', 4326)",
+    );
+    for sql in [
+        "ALTER TABLE t TRUNCATE PARTITION p0",
+        "SELECT ST_Contains(@arctic, ST_GeomFromText('POINT(85 10)', 4326))",
+        "SELECT ST_Intersection(@one, @other)",
+        r#"SELECT CAST('"2099-01-01"' AS JSON) > CURDATE()"#,
+        "SELECT JSON_EXTRACT(JSON_ARRAY(NOW()), '$[0]') = NOW()",
+        "SELECT CURDATE() MEMBER OF (JSON_ARRAY(CURDATE()))",
+    ] {
+        assert_eq!(client.error(sql).0, 1235, "{sql}");
+    }
+    client.run("ALTER TABLE t TRUNCATE PARTITION ALL");
+    assert_eq!(client.rows("SELECT COUNT(*) FROM t"), "0");
+}

@@ -166,7 +166,7 @@ impl Binder<'_> {
         items: &[TypedExpr],
     ) -> SqlResult<Vec<(Sql, Sql)>> {
         if items.iter().any(|item| item.ty == ColumnType::Json) {
-            return Ok(items.iter().map(|item| (value.json_sort_key(), item.json_sort_key())).collect());
+            return Ok(items.iter().map(|item| value.json_comparison_keys(item)).collect());
         }
         let varies = has_variable_items(items);
         let mut pairs = Vec::with_capacity(items.len());
@@ -255,7 +255,10 @@ impl Binder<'_> {
                 other = TypedExpr::new(number, ColumnType::DOUBLE);
             }
             let own = other.sql();
-            let (mut l, r) = self.coerce_for_comparison(&one, &other)?;
+            let (mut l, r) = match one.separate_json_keys(&other) {
+                Some(keys) => keys,
+                None => self.coerce_for_comparison(&one, &other)?,
+            };
             if selected.sql.has_collate() && l.trailing_collation().is_none() {
                 // SQLite would otherwise apply a COLLATE from inside the subquery to this comparison.
                 l = l.collate(one.implied_collation().unwrap_or("BINARY"));

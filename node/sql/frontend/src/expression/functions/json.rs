@@ -8,7 +8,7 @@ use node_sql_types::types::{ColumnType, LobKind};
 
 use super::{CustomFunction, argument_count_error, build_call_sql, custom, is_number_or_temporal};
 use crate::binder::Binder;
-use crate::expression::type_rules::{is_enum_or_set, varchar};
+use crate::expression::type_rules::{is_enum_or_set, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
@@ -30,6 +30,24 @@ pub(super) const FUNCTIONS: &[CustomFunction] = &[
     custom("json_object", |binder, call| {
         let args = with_text_keys(binder.bind_args(call)?);
         binder.bind_by_signature(call, args)
+    }),
+    custom("member_of", |binder, call| {
+        let args = binder.bind_args(call)?;
+        // A multi-valued index converts the array's strings to its own type.
+        let is_temporal =
+            type_class(&args[1].ty).is_temporal() && binder.indexed_array(&call.args[0]).is_none();
+        let temporal = is_temporal.then(|| {
+            sql!(
+                "temporal_member_of({},{})",
+                document_argument("member of", 0, &args[0]),
+                args[1].as_json_string()
+            )
+        });
+        let test = binder.bind_by_signature(call, args)?;
+        Ok(match temporal {
+            Some(sql) => test.with_sql(sql),
+            None => test,
+        })
     }),
     custom("json_search(document, any, any, …) json?", |binder, call| binder.bind_json_search(call)),
     custom("json_value(any[, any]) any?", |binder, call| binder.bind_json_value(call, None)),
