@@ -4,6 +4,7 @@ mod dates;
 mod in_predicates;
 mod like_and_between;
 mod numbers;
+mod rounded_lookups;
 mod rows;
 mod years;
 
