@@ -27,7 +27,7 @@ pub struct LogSwitch {
 }
 
 impl LogSwitch {
-    fn read(txn: &mut dyn StoreTxn, mode: ReadMode) -> SqlResult<Self> {
+    pub(crate) fn read(txn: &mut dyn StoreTxn, mode: ReadMode) -> SqlResult<Self> {
         txn.get(&binary_log_key(), mode)?.map_or_else(|| Ok(Self::default()), |row| decode(&row))
     }
 
@@ -58,6 +58,7 @@ impl BinaryLog {
             }
             let mut head = Head::read(txn)?;
             head.lock(txn)?;
+            self.record_ancestors(txn, &head, switch)?;
             self.record_origin(txn, &head)?;
             // With a fifth byte in the counter, an earlier release cannot create a table.
             let counter = txn.lock(&next_table_id_key(), LockWait::UpTo(LOCK_WAIT))?;
@@ -87,7 +88,7 @@ impl BinaryLog {
     ) -> SqlResult<()> {
         let super::LogSettings { source, server_id, server_version, now, .. } = self.settings;
         (head.generation, head.is_open) = (switch.generation, switch.is_on);
-        (head.first_file, head.closed_bytes, head.started) = (first.number, 0, now);
+        (head.first_file, head.closed_bytes, head.started) = (first.number, 0, Some(now));
         head.retire_server_id(&self.settings);
         head.current = LogFile { source, server_id, server_version, created: now, ..first };
         head.unlogged_gtids = Progress::read(txn)?.gtids;
@@ -145,6 +146,7 @@ impl BinaryLog {
             return Ok(true);
         }
         head.lock(txn)?;
+        self.record_ancestors(txn, &head, switch)?;
         self.record_origin(txn, &head)?;
         let (entries, is_last) = head.read_outbox(txn)?;
         for entry in entries {

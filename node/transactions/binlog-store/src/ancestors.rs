@@ -11,15 +11,19 @@ use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{decode, encode, scan_all};
 use serde::{Deserialize, Serialize};
 
+use crate::head::latest_start_of_history;
 use crate::origin::{read_origin, read_unsequenced};
 use crate::recent_commits::{
     CommitMark, CommitMarks, Presence, RECENT_COMMITS_MAX, RecentCommits, end_of_second,
 };
-use crate::{BinaryLog, CloneOrigin, Head, Progress, TransactionFingerprint, default_server_id};
+use crate::{
+    BinaryLog, CloneOrigin, Head, LOCK_WAIT, LogSwitch, Progress, TransactionFingerprint, default_server_id,
+};
 
 /// A former identity, and which of its transactions the volume has.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Ancestor {
+    /// Zero in a row that stands for any identities which release 0.4.0 or earlier may have forgotten.
     pub(crate) source: SourceId,
     pub(crate) server_ids: Vec<u32>,
     /// The Unix time at which the next identity has taken over. Its log opens in the following second.
@@ -59,7 +63,7 @@ impl Ancestor {
             end: (file.number, file.end_of_transactions()),
             has_gtids: file.has_gtids,
             next_gtid: Some(file.next_gtid()),
-            contained_before: if head.is_open { head.started } else { file.created + 1 },
+            contained_before: if head.is_open { head.started.unwrap_or(0) } else { file.created + 1 },
             recent: RecentCommits::read(txn, head, RECENT_COMMITS_MAX, now)?,
             unsequenced: marks_of(&read_unsequenced(txn)?),
             prepared,
@@ -102,6 +106,11 @@ impl Ancestor {
     }
 }
 
+/// Returns whether the volume is from a snapshot that an earlier release has exported without any row of its log.
+fn lacks_exported_log(head: &Head, switch: LogSwitch) -> bool {
+    switch.is_on && head.revision == 0
+}
+
 fn write_ancestors(txn: &mut dyn StoreTxn, ancestors: &[Ancestor], first: usize) -> SqlResult<()> {
     for (number, ancestor) in (0..).zip(ancestors).skip(first) {
         txn.put(Index::Origin.key(&[number]), encode(0, ancestor)?)?;
@@ -116,7 +125,18 @@ impl BinaryLog {
         let rows = scan_all(txn, &Index::Origin.range(&[0], u64::MAX), ReadMode::Snapshot)?;
         let mut all = rows.iter().map(|(_, row)| decode(row)).collect::<SqlResult<Vec<Ancestor>>>()?;
         let lacks = |all: &[Ancestor], source| all.iter().all(|known| known.source != source);
-        if let Some(origin) = read_origin(txn)?.filter(|origin| lacks(&all, origin.source)) {
+        let origin = read_origin(txn)?;
+        if all.is_empty() {
+            let forgotten_by = match &origin {
+                Some(origin) => latest_start_of_history(origin.file),
+                None if lacks_exported_log(head, LogSwitch::read(txn, ReadMode::Snapshot)?) => {
+                    Some(self.settings.now)
+                }
+                None => latest_start_of_history(head.first_file).filter(|_| head.started.is_none()),
+            };
+            all.extend(forgotten_by.map(|replaced| Ancestor { replaced, ..Ancestor::default() }));
+        }
+        if let Some(origin) = origin.filter(|origin| lacks(&all, origin.source)) {
             let first = head.file(txn, head.first_file)?.filter(|file| file.source != origin.source);
             all.push(Ancestor::of_origin(&origin, first.map_or(self.settings.now, |file| file.created)));
         }
@@ -131,9 +151,11 @@ impl BinaryLog {
         &self,
         txn: &mut dyn StoreTxn,
         head: &Head,
-        wait: LockWait,
+        switch: LogSwitch,
     ) -> SqlResult<()> {
-        if !head.is_copied(self.settings.source) {
+        let is_copied = head.is_copied(self.settings.source);
+        let is_of_earlier_release = head.current.number > 0 && head.started.is_none();
+        if !is_copied && !is_of_earlier_release && !lacks_exported_log(head, switch) {
             return Ok(());
         }
         let (all, stored) = self.ancestors(txn, head)?;
@@ -142,10 +164,11 @@ impl BinaryLog {
         }
         write_ancestors(txn, &all, stored)?;
         let gtids = head.own_gtids(head.current.source);
-        if !head.current.has_gtids || gtids.is_empty() {
+        if !is_copied || !head.current.has_gtids || gtids.is_empty() {
             return Ok(());
         }
         // They stay in `gtid_executed`, where they now count as another server's.
+        let wait = LockWait::UpTo(LOCK_WAIT);
         let progress = Progress::lock(txn, wait)?;
         Progress { gtids: progress.gtids.union(&gtids), ..progress }.write(txn, wait)
     }

@@ -41,9 +41,9 @@ pub struct Head {
     /// Whether any page has ever had a replicated transaction, which earlier releases cannot read.
     #[serde(default)]
     pub(crate) has_source_identities: bool,
-    /// The Unix time at which the history was started, or 0 if an earlier release has done so.
+    /// The Unix time at which the history was started, unless an earlier release has done so.
     #[serde(default)]
-    pub(crate) started: u32,
+    pub(crate) started: Option<u32>,
     /// The earlier server IDs under the current UUID, each with the Unix time at which it was replaced.
     #[serde(default)]
     pub(crate) retired_server_ids: Vec<(u32, u32)>,
@@ -54,6 +54,11 @@ impl LogSettings {
     pub(crate) fn unused_file_number(&self) -> u32 {
         self.now.saturating_sub(FILE_NUMBER_EPOCH).max(CLOCK_FILE_NUMBER_MIN)
     }
+}
+
+/// Returns a Unix time by which the history with this file had started, unless that was the first one of an empty volume.
+pub(crate) fn latest_start_of_history(file: u32) -> Option<u32> {
+    (file >= CLOCK_FILE_NUMBER_MIN).then(|| FILE_NUMBER_EPOCH.saturating_add(file))
 }
 
 /// Waits for the second that gives a file its number, unless the clock has been set back.

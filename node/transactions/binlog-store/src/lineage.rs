@@ -71,6 +71,16 @@ impl BinaryLog {
     }
 }
 
+/// Returns whether a UUID has version 8, which MySQL never generates.
+fn is_volume_uuid(source: SourceId) -> bool {
+    source.0 >> 76 & 0xf == 8
+}
+
+/// Returns whether [`crate::default_server_id`] can have given an ID.
+fn is_default_server_id(server_id: u32) -> bool {
+    server_id >> 30 == 1
+}
+
 fn undecidable(reason: &str) -> SqlError {
     let text = format!(
         "Cannot tell whether this cluster already has the next transaction, {reason}. Compare the rows, make any \
@@ -105,7 +115,15 @@ impl Lineage {
             None => {}
         }
         let server_id = arrival.identity.server_id;
-        let Some(until) = self.last_use_of_server_id(arrival) else { return Ok(Provenance::Foreign) };
+        let Some(until) = self.last_use_of_server_id(arrival) else {
+            return match self.may_be_forgotten(arrival) {
+                true => Err(undecidable(
+                    "which a Borealis cluster made before this one's binary log began (release 0.4.0 and earlier did \
+                     not record every cluster from which one was restored)",
+                )),
+                false => Ok(Provenance::Foreign),
+            };
+        };
         // A clone copies the parameter `server_id`, and its source may still use it.
         let is_shared = self.ancestors.iter().any(|it| it.server_ids.contains(&server_id));
         if until == u32::MAX && !is_shared || self.may_have_logged(arrival.mark, log)? {
@@ -114,6 +132,21 @@ impl Lineage {
         Err(undecidable(&format!(
             "which has this cluster's server ID {server_id} but is not in its log (is the parameter server_id unique?)"
         )))
+    }
+
+    /// Returns whether a transaction may be from an identity of which an earlier release has kept no record.
+    fn may_be_forgotten(&self, arrival: &Arrival) -> bool {
+        let Arrival { identity: SourceIdentity { server_id, gtid }, mark, sender, .. } = *arrival;
+        let is_from_borealis = match gtid {
+            Some((source, _)) => is_volume_uuid(source),
+            None => is_default_server_id(server_id) && u64::from(server_id) != sender.1,
+        };
+        let is_older =
+            |it: &Ancestor| it.source == SourceId::default() && mark.seconds() < it.replaced.into();
+        // The log of a known ancestor has told what the volume lacks.
+        is_from_borealis
+            && self.ancestors.iter().any(is_older)
+            && self.ancestors.iter().all(|it| it.source != sender.0)
     }
 
     /// Returns `None` unless the transaction may be from the current identity.
@@ -268,6 +301,25 @@ mod tests {
         }
         assert_eq!(restored().inherited_gtids(&GtidSet::default()), GtidSet::before(FORMER, 9));
         assert!(restored().inherited_gtids(&GtidSet::before(FORMER, 4)).is_empty());
+    }
+
+    #[test]
+    fn old_transactions_of_other_clusters_stop_a_volume_that_may_have_forgotten_them() {
+        let (volume, mysql) = (SourceId(8 << 76), SourceId(1 << 76));
+        let cluster_id = crate::default_server_id(volume);
+        for (server_id, source, seconds, expected) in [
+            (cluster_id, None, 99, None),
+            (1, Some(volume), 99, None),
+            (cluster_id, Some(volume), 100, Some(Foreign)),
+            (cluster_id, Some(mysql), 99, Some(Foreign)),
+            (30, None, 99, Some(Foreign)),
+        ] {
+            let ancestors = vec![Ancestor { replaced: 100, ..Ancestor::default() }];
+            let identity = SourceIdentity { server_id, gtid: source.map(|source| (source, 1)) };
+            let arrival = Arrival { identity, ..anonymous(0, mark(seconds)) };
+            let found = Lineage { ancestors, ..Lineage::default() }.provenance(&arrival, || unreachable!());
+            assert_eq!(found.ok(), expected, "{identity:?} at {seconds}");
+        }
     }
 
     #[test]

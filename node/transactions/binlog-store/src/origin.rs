@@ -11,7 +11,7 @@ use node_store_api::row_store::{LockWait, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{decode, encode, scan_all};
 use serde::{Deserialize, Serialize};
 
-use super::{BinaryLog, Head, LOCK_WAIT};
+use super::{BinaryLog, Head};
 
 /// What the first events of a transaction say about it. Transactions with equal fingerprints come from one session,
 /// so a clone has the earlier ones.
@@ -76,7 +76,6 @@ impl BinaryLog {
 
     /// Call this with the locked head, before it or the outbox changes.
     pub(crate) fn record_origin(&self, txn: &mut dyn StoreTxn, head: &Head) -> SqlResult<()> {
-        self.record_ancestors(txn, head, LockWait::UpTo(LOCK_WAIT))?;
         let (clone, file) = (self.settings.source, &head.current);
         if !head.is_open || file.source == clone || self.origin(txn)?.is_some() {
             return Ok(());
