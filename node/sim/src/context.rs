@@ -25,9 +25,6 @@ pub(crate) struct SimContext {
     pub(crate) mixed_versions: Option<Random>,
     /// The wire protocol version of each process. A process without an entry uses the newest version.
     pub(crate) versions: BTreeMap<ProcessId, u8>,
-    /// Whether a storage node has converted its disk for tombstone purging. After that, no process may start
-    /// with an earlier release.
-    pub(crate) purge_prepared: bool,
 }
 
 /// Encodes and decodes a message, as sending it would. This removes a large transaction's writes, which
@@ -43,7 +40,7 @@ impl SimContext {
     /// Picks the wire version of a process that is starting.
     pub(crate) fn choose_wire_version(&mut self, process: ProcessId) {
         if let Some(random) = &mut self.mixed_versions {
-            let version = if random.chance(50) && !self.purge_prepared { WIRE_OLDEST } else { WIRE_VERSION };
+            let version = if random.chance(50) { WIRE_OLDEST } else { WIRE_VERSION };
             self.log(|| format!("{process:?} speaks wire version {version}"));
             self.versions.insert(process, version);
         }

@@ -14,7 +14,6 @@ use std::rc::Rc;
 
 use node_core::injected_bugs;
 use node_core::instance::RoundSharing;
-use node_core::purge::PurgeStage;
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::WIRE_VERSION;
 use node_tables::catalog_rows::next_table_id_key;
@@ -157,13 +156,11 @@ impl SimConfig {
             invalid_keys,
             mixed_versions,
             schema_changes,
-            binary_log: !mixed_versions && seed % 7 == 6,
+            binary_log: seed % 7 == 6,
             round_sharing,
             range_reads,
             hot_rows,
-
-            // With the oldest wire version, LOCK TABLES is local.
-            counters: !mixed_versions && (has_outages || random.chance(25)),
+            counters: has_outages || random.chance(25),
             cluster_row_locks: random.chance(25),
             ..SimConfig::fault_free(nodes, instances, mode)
         }
@@ -277,9 +274,6 @@ impl Simulation {
             round_sharing: setup.round_sharing,
             trace: setup.trace,
             mixed_versions: setup.mixed_versions.then(|| Random::new(seed ^ 0x0dd)),
-            purge_prepared: base_backup
-                .as_ref()
-                .is_some_and(|checkpoint| checkpoint.purge.0 != PurgeStage::Inactive),
             versions: setup.processes().into_iter().map(|process| (process, version)).collect(),
         };
         context.net.one_queue = setup.injected_bug == SimBug::HeartbeatBehindBulk;

@@ -57,8 +57,6 @@ struct InstanceEntry {
     relayed: VersionVector,
     connection: Option<ConnectionId>,
     last_heard: Millis,
-    /// The wire version of the instance's connection, or 0 if not known yet.
-    version: u8,
 }
 
 /// The parts of the topology whose change is broadcast immediately: writer slots, and each instance's role,
@@ -180,7 +178,6 @@ impl ConnectedInstances {
             relayed: VersionVector::new(),
             connection: None,
             last_heard: now,
-            version: 0,
         };
         let entry = self.entries.entry(incarnation).or_insert(new);
         (entry.last_heard, entry.info.tier) = (now, tier);
@@ -190,17 +187,9 @@ impl ConnectedInstances {
         // If two connections overlap, the later one wins.
         entry.connection = entry.connection.max(Some(connection));
     }
-    /// Records the wire version that an instance uses with this node.
-    pub fn set_wire_version(&mut self, incarnation: Incarnation, version: u8) {
-        if let Some(entry) = self.entries.get_mut(&incarnation) {
-            entry.version = version;
-        }
-    }
-    /// Returns whether at least one instance is known and all known instances, including recently
-    /// disconnected ones, support a wire version. Without any instance, the node cannot tell which release
-    /// the instances run.
-    pub fn all_support(&self, version: u8) -> bool {
-        !self.entries.is_empty() && self.entries.values().all(|entry| entry.version >= version)
+    /// Returns whether an instance is connected, or recently was.
+    pub(crate) fn has_instances(&self) -> bool {
+        !self.entries.is_empty()
     }
     /// Records an instance's [`crate::wire::Request::InstanceAttributes`]. Returns false if `connection` is
     /// not its current connection.

@@ -8,17 +8,13 @@
 //! - If a floor is involved, conflicts are decided by what the transactions have seen, not by equal heights.
 //! - A storage node rejects a transaction that has not seen everything that the node may have purged.
 //!
-//! Earlier releases do not follow these rules, so a volume reaches [`PurgeStage::Active`] only once they can
-//! no longer vote.
+//! A volume reaches [`PurgeStage::Active`] only once all of its disks have the format for purged rows.
 
 use crate::ids::{Height, KeyVersion, StorageId, StreamPosition, TxnId, VersionVector};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::membership::DiskGenerations;
 use crate::txn::{ReadCheck, Write};
 use crate::wire::{RowVersion, wire_enum, wire_struct};
-
-/// The first wire version whose releases follow the rules for purged tombstones.
-pub const MIN_WIRE_VERSION: u8 = 6;
 
 /// One epoch of a writer slot must have fewer than 2^`SEQ_BITS` transactions, which is seven years at 10,000
 /// per second.
@@ -29,10 +25,10 @@ const EPOCH_BITS: u32 = 20;
 /// A storage node's progress toward enabling purging. It is durable and never decreases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PurgeStage {
-    /// An earlier release can still open the disk.
+    /// The disk has no purged rows.
     #[default]
     Inactive,
-    /// Earlier releases refuse to open the disk, and the node does not readmit a peer that runs one.
+    /// The disk has the format for purged rows.
     Prepared,
     /// Every disk of the volume has been prepared: tombstones are purged.
     Active,

@@ -18,7 +18,6 @@ use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
 
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
-use crate::format_versions::ROWS_FORMAT_WIRE_VERSION;
 use crate::inbox::DriverInput;
 use crate::node_context::StorageContext;
 use crate::reads::error_chain;
@@ -342,10 +341,8 @@ pub(crate) fn run(
 ) -> Result<(), RowStoreError> {
     let (mut reclaimer, mut reclaim_at) = (Reclaimer::default(), Instant::now());
     let mut resume_worker_at = Instant::now();
+    writer.allow_index_trees();
     while let Some(batch) = shared.apply_queue.next_task(reclaim_at, || shared.reads.has_waiting_reads()) {
-        // Until the instances are upgraded too, the upgrade can be rolled back.
-        writer
-            .allow_index_trees_if(|| shared.instances.lock().registry.all_support(ROWS_FORMAT_WIRE_VERSION));
         let mut tries = 0;
         loop {
             let done = match &batch {

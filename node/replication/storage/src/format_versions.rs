@@ -30,15 +30,13 @@ pub(crate) const LOG_FORMAT: u32 = 4;
 /// The newest format version of the row store. A store gets it when an index first gets its own LSM tree, in which
 /// earlier releases would not look.
 pub(crate) const ROWS_FORMAT: u32 = 4;
-/// The first wire version whose releases read [`ROWS_FORMAT`].
-pub(crate) const ROWS_FORMAT_WIRE_VERSION: u8 = 8;
 /// A store gets this format version before it first removes the rows of a dead range, which earlier releases would
 /// mistake for damage.
 pub(crate) const DEAD_RANGES_ROWS_FORMAT: u32 = 3;
 /// The row store's format version from which tombstones may have been purged.
 pub(crate) const PURGED_ROWS_FORMAT: u32 = 2;
 /// The row store's format version before deleted rows were purged. It has the same encoding, and stays in use
-/// until all nodes run a release that purges, so that until then an upgrade can be rolled back.
+/// until the disk is prepared for purging.
 pub(crate) const UNPURGED_ROWS_FORMAT: u32 = 1;
 
 /// The file in the row store's directory that holds its format version. The fjall storage engine ignores it.

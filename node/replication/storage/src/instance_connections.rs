@@ -25,9 +25,6 @@ impl InstanceConnections {
     }
     pub(crate) fn add_connection(&mut self, connection: &Arc<Connection>, now: Millis) {
         self.registry.on_connected(&connection.peer, connection.id, now);
-        if let PeerIdentity::Instance { incarnation: run, .. } = connection.peer {
-            self.registry.set_wire_version(run, connection.version);
-        }
         self.connections.insert(connection.id, connection.clone());
     }
     /// Removes a connection. `closed_by_peer` is true if the peer closed it or exited.

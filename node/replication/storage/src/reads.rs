@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use node_core::feed::txn_bytes;
 use node_core::ids::{BulkPayloadId, Key, TxnId, TxnOutcome, VersionVector};
-use node_core::purge::MIN_WIRE_VERSION;
 use node_core::wire::{BlockRequest, ChangeFeedItem, Reply};
 use node_locks::{Condvar, Mutex};
 use tokio::sync::oneshot;
@@ -30,10 +29,6 @@ const JOBS_MAX: usize = 10_000;
 const FETCHED_BYTES_MAX: usize = 8 << 20;
 /// How long a read waits for transactions to be applied before it is refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// The error sent to a node whose release cannot handle purged rows, once the volume has started to purge
-/// deleted rows.
-pub(crate) const RELEASE_TOO_OLD: &str = "the volume purges deleted rows, which this node's release does not support: upgrade it to the release of the storage nodes";
 
 #[expect(clippy::large_enum_variant, reason = "most jobs are reads of blocks")]
 enum ReadJob {
@@ -264,9 +259,6 @@ fn read_block(
         return;
     }
     match store.read(|store| store.read_blocks(request)) {
-        Ok(blocks) if blocks[0].purged && connection.version < MIN_WIRE_VERSION => {
-            refuse_read(connection, request.id, RELEASE_TOO_OLD)
-        }
         Ok(mut blocks) => {
             // The rows are also valid at `at_least`, because the read was allowed to run only if no unapplied
             // transaction up to there touches them. See [`ReaderPool::unblock_unaffected_reads`].

@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
 use node_core::ids::ConnectionId;
 use node_core::locks::server::LockPeer;
-use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
+use node_core::purge::PurgeStage;
 use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request, SNAPSHOT_TOO_OLD, Wire, WireWriter};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
@@ -25,7 +25,7 @@ use crate::connection::Connection;
 use crate::inbox::DriverInput;
 use crate::node_context::StorageContext;
 use crate::poller::{ConnectionPoller, ReadFlow};
-use crate::reads::{RELEASE_TOO_OLD, error_chain, refuse_read, send_payload_fragment};
+use crate::reads::{error_chain, refuse_read, send_payload_fragment};
 use crate::scrub::compare;
 use crate::subscriptions::{Subscription, serve_subscriptions};
 use crate::transport::{IncomingConnection, Receiver, TransportError};
@@ -321,12 +321,6 @@ fn dispatch_request(
             }
             *connection.direct_writers.lock() = writers;
             shared.feed.wake_subscriber(connection.id);
-        }
-        Request::Join(..)
-            if connection.version < MIN_WIRE_VERSION
-                && *shared.purge_stage.lock() != PurgeStage::Inactive =>
-        {
-            let _ = connection.sender.send(&Reply::Refused { reason: RELEASE_TOO_OLD.to_owned() });
         }
         Request::Hello { .. } => {}
         request => return Some(request),

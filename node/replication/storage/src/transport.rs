@@ -12,9 +12,9 @@
 //! ```
 //!
 //! The client first offers its newest wire version, encoded in the oldest one: an empty two-part message
-//! whose first part has the version number in place of the "last part" flag. Builds that predate version
-//! offers ignore it. Each side sends the newest version that it knows the peer to support, from the offer or
-//! from frames it has received. The version is therefore fixed after the initial exchange.
+//! whose first part has the version number in place of the "last part" flag. Each side sends the newest version
+//! that it knows the peer to support, from the offer or from frames it has received. The version is therefore
+//! fixed after the initial exchange.
 //!
 //! Bulk data (feeds, blocks and payload fragments) has a separate queue. It is sent in order, in parts of at
 //! most [`PART_BYTES`], interleaved with all other messages. A large message is split into frames whose
@@ -573,7 +573,7 @@ impl<M: Wire> Receiver<M> {
                 frame => Some(Bytes::copy_from_slice(frame)),
             };
             self.buffer.advance(LENGTH_BYTES + length);
-            match frame.map(decode).transpose() {
+            match frame.map(|frame| decode(frame, self.version)).transpose() {
                 Ok(Some(first)) if messages.is_empty() => messages = first,
                 Ok(more) => messages.extend(more.into_iter().flatten()),
                 Err(error) => self.pending_error = Some(error),
@@ -583,7 +583,18 @@ impl<M: Wire> Receiver<M> {
     }
 }
 
-fn decode<M: Wire>(frame: Bytes) -> Result<Vec<M>, TransportError> {
+/// Decodes a frame from a peer whose newest wire version is `peer_version`.
+fn decode<M: Wire>(frame: Bytes, peer_version: u8) -> Result<Vec<M>, TransportError> {
+    let frame = match &frame[..] {
+        // The offers of TLS and of a version have no messages.
+        [_] => return Ok(Vec::new()),
+        // Until its first reply, a client of release 0.4.0 labels its frames with version 4, whatever it has offered.
+        // Those messages have the same encoding in version 9.
+        [version, messages @ ..] if *version < WIRE_OLDEST => {
+            [&[peer_version.min(WIRE_OLDEST)], messages].concat().into()
+        }
+        _ => frame,
+    };
     decode_frame(frame.clone()).map_err(|source| match (source, decode_refusal(&frame)) {
         (DecodeError::Version { .. }, Some(reason)) => TransportError::Refused(reason),
         (source, _) => TransportError::Decode(source),
@@ -614,7 +625,7 @@ fn open<S: Wire, R>(
         buffer,
         parts,
         bytes_since_yield: 0,
-        version: WIRE_OLDEST,
+        version: 0,
         pending_error: None,
         outbox: outbox.clone(),
         message: PhantomData,

@@ -27,14 +27,11 @@ pub(super) struct SimDirectLinks {
 }
 
 impl SimInstance {
-    /// Starts accepting connections, unless the instance runs an earlier release. The address's port is the
-    /// instance's index.
+    /// Starts accepting connections. The address's port is the instance's index.
     pub(super) fn listen(&mut self, context: &mut SimContext) {
-        if context.version(ProcessId::Instance(self.index)) >= 6 {
-            let socket = SocketAddr::from((Ipv4Addr::LOCALHOST, self.index as u16));
-            let address = InstanceAddress { socket, token: self.incarnation };
-            self.step(InstanceEvent::DirectLink(DirectLinkEvent::Listening(address)), context);
-        }
+        let socket = SocketAddr::from((Ipv4Addr::LOCALHOST, self.index as u16));
+        let address = InstanceAddress { socket, token: self.incarnation };
+        self.step(InstanceEvent::DirectLink(DirectLinkEvent::Listening(address)), context);
     }
 
     /// Starts the handshake with every instance that this one must connect to.
@@ -87,9 +84,7 @@ impl SimInstance {
                     self.send_hello(from, token, context);
                 }
                 self.direct.connected.insert(sender, from);
-                let version =
-                    context.version(from.process).min(context.version(self.incarnation_id().process));
-                DirectLinkEvent::Up(sender, writer_slot, version)
+                DirectLinkEvent::Up(sender, writer_slot)
             }
             message if generation == self.incarnation && self.direct.connected.contains_key(&sender) => {
                 DirectLinkEvent::Message(sender, message)

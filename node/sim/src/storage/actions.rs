@@ -81,7 +81,6 @@ impl SimStorageNode {
             StorageAction::Readmit(membership, generation) => self.readmit(membership, generation, context),
             StorageAction::PersistPurgeStage(stage) => {
                 self.rows.stage = self.rows.stage.max(stage);
-                context.purge_prepared = true;
                 context.oracle.purging |= stage == PurgeStage::Active;
             }
             StorageAction::CheckpointReady(number) => self.complete_checkpoint(number, context),

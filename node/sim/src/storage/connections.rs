@@ -5,7 +5,7 @@ use node_core::connected_instances::HeartbeatInfo;
 use node_core::coordinator::Millis;
 use node_core::feed::{self, ChangeFeedSubscriber, NextFeedDelivery};
 use node_core::ids::{ConnectionId, Incarnation, TxnStreamId, VersionVector};
-use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
+use node_core::purge::PurgeStage;
 use node_core::wire::{BlockRequest, Reply, Request, SNAPSHOT_TOO_OLD};
 
 use super::{DeferredBlockRead, SimStorageNode, StorageTask, storage_id};
@@ -54,7 +54,6 @@ impl SimStorageNode {
         match request {
             Request::Hello { peer, .. } => {
                 live.instances.on_connected(&peer, from, now);
-                live.instances.set_wire_version(run, context.version(decode_connection_id(from).0));
                 let (id, run) = (storage_id(self.index), Incarnation(self.incarnation));
                 let zone = format!("zone-{}", self.index % 3);
                 self.send_reply(
@@ -186,13 +185,6 @@ impl SimStorageNode {
         // A real node omits the last ranges when its response is full.
         let parts = request.parts().take(1 + request.id as usize % 8);
         let blocks: Vec<_> = parts.map(|part| self.rows.read_block(&part)).collect();
-        let requester = decode_connection_id(from).0;
-        if blocks[0].purged && context.version(requester) < MIN_WIRE_VERSION {
-            // The requesting instance runs an old release, because it was down while the others were
-            // upgraded. Simulate that its administrator upgrades it after this error.
-            context.versions.remove(&requester);
-            return self.reject_read(from, request.id, "the release is too old for purged rows", context);
-        }
         blocks.iter().for_each(|block| context.oracle.check_block(block, self.index));
         self.send_reply(from, Reply::with_blocks(blocks), context);
     }

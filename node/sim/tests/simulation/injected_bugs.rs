@@ -41,7 +41,7 @@ fn config_exposing(bug: SimBug, mut setup: SimConfig) -> SimConfig {
             | InjectedBug::LogSkipsSlowCommit
             | InjectedBug::LogHeadNotCompared
             | InjectedBug::LogIgnoresTransientKeys,
-        ) => setup.binary_log = !setup.mixed_versions,
+        ) => setup.binary_log = true,
         _ => {}
     }
     setup

@@ -57,32 +57,32 @@ fn replace_storage_nodes(world: &mut Simulation, nodes: usize, version: u8) {
 }
 
 /// Upgrades the storage nodes and then the instances, one at a time. Every second run downgrades the storage
-/// nodes instead, which is possible until the last instance is upgraded and the volume starts purging.
+/// nodes again before the last instance is upgraded.
 #[test]
 fn rolling_upgrade_to_next_wire_version() {
     for seed in 0..SEEDS {
         for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
             println!("seed {seed}, {mode:?}");
             let (nodes, instances) = (if seed % 2 == 0 { 3 } else { 6 }, 3);
-            let from = WIRE_OLDEST + (seed * u64::from(WIRE_VERSION - WIRE_OLDEST) / SEEDS) as u8;
-            let mut world =
-                Simulation::with_wire_version(seed, SimConfig::fault_free(nodes, instances, mode), from);
+            let mut world = Simulation::with_wire_version(
+                seed,
+                SimConfig::fault_free(nodes, instances, mode),
+                WIRE_OLDEST,
+            );
 
             assert!(world.wait_for_commits(5_000), "it begins");
             replace_storage_nodes(&mut world, nodes, WIRE_VERSION);
             let goes_back = seed % 4 >= 2;
-            let could_purge = from >= node_core::purge::MIN_WIRE_VERSION;
             for instance in 0..instances - usize::from(goes_back) {
-                assert!(could_purge || !world.is_purging(), "instance {instance} cannot read purged rows");
                 world.kill_instance(instance, 100);
                 world.set_wire_version(ProcessId::Instance(instance), WIRE_VERSION);
                 assert!(world.wait_for_commits(10_000), "with {} instances replaced", instance + 1);
             }
             if goes_back {
-                replace_storage_nodes(&mut world, nodes, from);
+                replace_storage_nodes(&mut world, nodes, WIRE_OLDEST);
             }
             world.run_for(1_000);
-            assert_eq!(world.is_purging(), could_purge || !goes_back);
+            assert!(world.is_purging());
             world.finish();
         }
     }

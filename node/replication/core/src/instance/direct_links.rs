@@ -21,8 +21,6 @@ use crate::wire::{InstanceAddress, InstanceInfo, InstanceMessage, Request, Write
 const PING_INTERVAL_MS: Millis = 100;
 /// Maximum number of commits per link that are reported once they are applied. The feed reports further ones.
 const UNAPPLIED_MAX: usize = 1_024;
-/// The first wire version in which a relay distributes the commits of other writers.
-const DISTRIBUTION_WIRE_VERSION: u8 = 8;
 
 /// Another instance that this instance must connect to. Of each pair, the higher ordinal connects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,8 +35,8 @@ pub struct DialTarget {
 pub enum DirectLinkEvent {
     /// This instance accepts connections at this address. An instance without an address uses no direct links.
     Listening(InstanceAddress),
-    /// The handshake with the instance that uses this writer slot is complete, and has chosen this wire version.
-    Up(Incarnation, WriterSlot, u8),
+    /// The handshake with the instance that uses this writer slot is complete.
+    Up(Incarnation, WriterSlot),
     /// The connection to the instance was lost.
     Down(Incarnation),
     /// The instance has sent a message.
@@ -47,7 +45,6 @@ pub enum DirectLinkEvent {
 
 struct DirectLink {
     writer_slot: WriterSlot,
-    version: u8,
     /// The number of the ping whose response confirms the link, or `None` if the link is confirmed.
     awaited_ping: Option<u64>,
     next_ping_at: Millis,
@@ -72,10 +69,6 @@ impl DirectLinks {
     pub(super) fn confirmed(&self) -> impl Iterator<Item = (Incarnation, WriterSlot)> + '_ {
         let confirmed = self.links.iter().filter(|(_, link)| link.awaited_ping.is_none());
         confirmed.map(|(instance, link)| (*instance, link.writer_slot))
-    }
-    /// Like [`DirectLinks::confirmed`], but only the instances that understand a distributed commit.
-    pub(super) fn distribution_targets(&self) -> impl Iterator<Item = (Incarnation, WriterSlot)> + '_ {
-        self.confirmed().filter(|(instance, _)| self.links[instance].version >= DISTRIBUTION_WIRE_VERSION)
     }
     pub(super) fn is_connected(&self, instance: Incarnation) -> bool {
         self.links.contains_key(&instance)
@@ -102,15 +95,14 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         match event {
             // Only different multi-master writers exchange commits.
             _ if self.mode() == ClusterMode::SingleMaster => {}
-            DirectLinkEvent::Up(_, writer_slot, _) if writer_slot == self.own_writer_slot() => {}
+            DirectLinkEvent::Up(_, writer_slot) if writer_slot == self.own_writer_slot() => {}
             DirectLinkEvent::Listening(address) => self.direct.address = Some(address),
-            DirectLinkEvent::Up(instance, writer_slot, version) => {
+            DirectLinkEvent::Up(instance, writer_slot) => {
                 self.unconfirm_link(instance);
                 self.direct.pings += 1;
                 let awaited_ping = Some(self.direct.pings);
                 let link = DirectLink {
                     writer_slot,
-                    version,
                     awaited_ping,
                     next_ping_at: 0,
                     has_unreported: true,

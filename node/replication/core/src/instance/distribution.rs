@@ -83,7 +83,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             "a relay distributes only what a fast quorum has accepted: {}",
             txn.id
         );
-        let mut recipients: Vec<_> = self.direct.distribution_targets().collect();
+        let mut recipients: Vec<_> = self.direct.confirmed().collect();
         if recipients.extract_if(.., |(instance, _)| *instance == writer).count() == 0 {
             return WriterSlotSet::default();
         }

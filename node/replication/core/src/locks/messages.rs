@@ -4,7 +4,6 @@
 
 use super::{LockMode, RecordGap};
 use crate::ids::{Key, VersionVector};
-use crate::wire::{DecodeError, Wire, WireReader, WireWriter};
 use crate::wire::{wire_enum, wire_struct};
 
 /// The approximate memory that a lock server needs for one lock, excluding the key.
@@ -23,46 +22,8 @@ pub enum LockTarget {
     /// The gap between two index records. The request blocks later inserts, and never waits.
     Gap(RecordGap),
 }
+wire_enum!(LockTarget { 1 => Key { key, mode }, 2 => Range { start, end, lock_gap }, 3 => Gap(gap) });
 wire_struct!(RecordGap { start, inside, end });
-
-impl Wire for LockTarget {
-    fn put(&self, out: &mut WireWriter<'_>) {
-        match self {
-            LockTarget::Key { key, mode } => {
-                1_u8.put(out);
-                key.put(out);
-                mode.put(out);
-            }
-            LockTarget::Range { start, end, lock_gap } => {
-                2_u8.put(out);
-                start.put(out);
-                end.put(out);
-                lock_gap.put(out);
-            }
-            LockTarget::Gap(gap) if out.version() >= 7 => {
-                3_u8.put(out);
-                gap.put(out);
-            }
-            // An earlier release gets an empty range, which locks nothing.
-            LockTarget::Gap(_) => {
-                LockTarget::Range { start: Key::new(), end: Some(Key::new()), lock_gap: false }.put(out)
-            }
-        }
-    }
-
-    fn get(from: &mut WireReader) -> Result<Self, DecodeError> {
-        Ok(match u8::get(from)? {
-            1 => LockTarget::Key { key: Wire::get(from)?, mode: Wire::get(from)? },
-            2 => LockTarget::Range {
-                start: Wire::get(from)?,
-                end: Wire::get(from)?,
-                lock_gap: Wire::get(from)?,
-            },
-            3 if from.version() >= 7 => LockTarget::Gap(Wire::get(from)?),
-            _ => return Err(DecodeError::Range { what: "a kind of lock" }),
-        })
-    }
-}
 
 impl LockTarget {
     /// Returns the approximate memory that a lock server needs while the lock is held.
@@ -88,10 +49,10 @@ pub struct LockingTxn {
     pub started_ms: u64,
     /// The isolation level, from 0 for READ UNCOMMITTED to 3 for SERIALIZABLE.
     pub isolation: u8,
-    /// How much work a rollback would undo, for choosing a deadlock victim. Earlier releases do not send it.
+    /// How much work a rollback would undo, for choosing a deadlock victim.
     pub weight: Option<u64>,
 }
-wire_struct!(LockingTxn { number, connection, started_ms, isolation } since 7 { weight });
+wire_struct!(LockingTxn { number, connection, started_ms, isolation, weight });
 
 /// How a lock request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -45,11 +45,11 @@ impl StorageStateMachine {
         out: &mut Vec<StorageAction>,
     ) {
         self.purge_peers.set(peer, Some(status));
-        let upgraded =
-            |instances: &mut ConnectedInstances| instances.all_support(crate::purge::MIN_WIRE_VERSION);
+        // Starting only the storage nodes does not change the format of their disks.
+        let has_instances = |instances: &mut ConnectedInstances| instances.has_instances();
         if let Some(stage) = self.purge_peers.next_stage(&self.purge_status())
             && self.is_member()
-            && query_instances(node, upgraded)
+            && query_instances(node, has_instances)
         {
             out.push(StorageAction::PersistPurgeStage(stage));
         }

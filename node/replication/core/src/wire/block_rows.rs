@@ -13,8 +13,6 @@ use crate::ids::{Key, KeyVersion};
 /// A chunk of a response ends at this size, which leaves room for writes before the cache must split it.
 const CHUNK_ROWS: usize = 192;
 const CHUNK_BYTES: usize = 48 << 10;
-/// Earlier wire versions send a plain list of rows.
-const PACKED_WIRE_VERSION: u8 = 8;
 
 /// The rows of a contiguous key range.
 #[derive(Clone, Debug, Default)]
@@ -318,13 +316,9 @@ impl Wire for RowChunk {
 
 impl Wire for BlockRows {
     fn put(&self, out: &mut WireWriter<'_>) {
-        if out.version() < PACKED_WIRE_VERSION { self.to_vec().put(out) } else { self.chunks.put(out) }
+        self.chunks.put(out);
     }
     fn get(from: &mut WireReader) -> Result<Self, DecodeError> {
-        if from.version() < PACKED_WIRE_VERSION {
-            let rows: Vec<RowVersions> = Wire::get(from)?;
-            return if are_ordered(&rows) { Ok(rows.into_iter().collect()) } else { Err(OUT_OF_ORDER) };
-        }
         let chunks: Vec<RowChunk> = Wire::get(from)?;
         let precedes = |a: &RowChunk, b: &RowChunk| {
             let ends = a.iter().next_back().zip(b.iter().next());

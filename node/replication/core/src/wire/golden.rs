@@ -1,14 +1,17 @@
-//! Golden bytes of every message in wire version 4, as written by the release that uses it. They must not
-//! change while [`WIRE_OLDEST`] is 4.
+//! Golden bytes of every message in wire version 9, as written by the release that uses it. They must not
+//! change while [`WIRE_OLDEST`] is 9.
 
 use bytes::Bytes;
 
 use super::*;
 use crate::acceptor::golden::{ballot, checkpoint, closure, generations, id, large, txn, ver, writer_slots};
 use crate::ids::{BulkPayloadId, Epoch, Incarnation, Seq, StorageId, TxnOutcome, VersionVector, WriterSlot};
+use crate::locks::messages::*;
+use crate::locks::{LockMode, RecordGap};
 use crate::membership::{DiskGeneration, JoinReport};
+use crate::purge::{PurgeStage, PurgeStatus};
 
-const VERSION_4: &str = include_str!("golden-4.txt");
+const RELEASED: &str = include_str!("golden-9.txt");
 
 fn up_to(seq: u64) -> VersionVector {
     let mut vector = VersionVector::new();
@@ -24,6 +27,10 @@ fn record() -> BulkPayloadId {
     BulkPayloadId { incarnation: Incarnation(9), number: 4 }
 }
 
+fn address() -> InstanceAddress {
+    InstanceAddress { socket: ([10, 0, 0, 1], 7_400).into(), token: 300 }
+}
+
 fn rows() -> Vec<RowVersions> {
     let version = |height, value| RowVersion { ver: ver(height, 5), value };
     vec![RowVersions {
@@ -36,7 +43,7 @@ fn requests() -> Vec<Request> {
     let (writer_slot, epoch, incarnation, number) = (WriterSlot(1), Epoch(3), Incarnation(9), record());
     let instance = PeerIdentity::Instance { name: "shop-0".to_owned(), ordinal: 1, tier: 15, incarnation };
     let read = BlockRequest {
-        more: Vec::new(),
+        more: vec![BlockRange { start: key("c"), end: None, bytes_max: 300 }],
         id: 300,
         start: key("a"),
         end: Some(key("b")),
@@ -91,6 +98,12 @@ fn requests() -> Vec<Request> {
         Request::Applied(up_to(5)),
         Request::Unsubscribe,
         Request::Digest { id: 300, start: key("a"), end: None, at: up_to(5), rows: true },
+        Request::LiveDigest { id: 300, start: key("a"), end: None, at: up_to(5), rows: true },
+        Request::InstanceAttributes { tier: 3, reads: 2 },
+        Request::TimeIndex(300),
+        Request::BaseBackup(300),
+        Request::DirectLinks { address: address(), writers: [writer_slot].into_iter().collect() },
+        Request::ReachableQuorum(ReachableQuorum::Read),
     ]
 }
 
@@ -108,7 +121,9 @@ fn replies() -> Vec<Reply> {
         lag_us: 1_200,
         silent_ms: 40,
         connected: true,
-        ..InstanceInfo::default()
+        reads: 7,
+        address: Some(address()),
+        quorum: ReachableQuorum::Read,
     };
     let writer_slots = vec![WriterSlotInfo { writer_slot, epoch, incarnation, active: true }];
     let items =
@@ -119,7 +134,7 @@ fn replies() -> Vec<Reply> {
         end: Some(key("b")),
         rows: rows().into_iter().collect(),
         at: up_to(5),
-        purged: false,
+        purged: true,
     };
     let reason = || "not now".to_owned();
     vec![
@@ -130,7 +145,9 @@ fn replies() -> Vec<Reply> {
         Reply::Index { id: 300, committed: up_to(5), pending: vec![id(6)], current: true, lease: 2 },
         Reply::Feed { items, low: up_to(3) },
         Reply::FeedReset { at: up_to(5) },
-        Reply::Block(block),
+        Reply::Block(block.clone()),
+        Reply::with_blocks(vec![block.clone(), block]),
+        Reply::Purging,
         Reply::ReadRefused { id: 300, reason: reason() },
         Reply::ReadLater { id: 300 },
         Reply::Readers { txn: id(5), readers: vec![incarnation], earlier: true },
@@ -199,11 +216,51 @@ fn peers() -> Vec<Reply> {
         Reply::Base(300, checkpoint()),
         Reply::Piece { record: record(), total: 400_000, from: 262_144, bytes: key("piece") },
         Reply::DigestIs { id: 300, digest: Some((1, u64::MAX)), rows: rows() },
+        Reply::TimeIndexed { id: 300, at: up_to(5) },
+        Reply::BaseBackup(key("ab")),
+        Reply::PurgeStatus(PurgeStatus {
+            stage: PurgeStage::Prepared,
+            generations: generations(),
+            archived: Some(up_to(5)),
+        }),
     ]
 }
 
+/// Returns sample messages to and from the lock server.
+fn lock_messages() -> (Vec<Request>, Vec<Reply>) {
+    let txn = LockingTxn { number: 300, connection: 17, started_ms: 1 << 40, isolation: 2, weight: Some(3) };
+    let targets = vec![
+        LockTarget::Key { key: key("a"), mode: LockMode::Insert },
+        LockTarget::Range { start: key("a"), end: Some(key("b")), lock_gap: true },
+        LockTarget::Gap(RecordGap { start: key("a"), inside: key("b"), end: key("c") }),
+    ];
+    let requests = [
+        LockRequest::Heartbeat { is_attached: true },
+        LockRequest::Attach { instance_count: 3, committed: up_to(5), held: vec![(txn, targets.clone())] },
+        LockRequest::Acquire { id: 300, txn, targets, may_wait: true },
+        LockRequest::StopWaiting { txn: 300 },
+        LockRequest::ReleaseKey { txn: 300, key: key("a") },
+        LockRequest::Release { txn: 300, committed: up_to(5) },
+        LockRequest::List { id: 300 },
+    ]
+    .map(Request::Locks);
+    let locks = vec![ListedLock { key: key("a"), mode: LockMode::Shared, is_granted: true, is_gap: false }];
+    let replies = [
+        LockReply::Heartbeat { instance_count: 3 },
+        LockReply::Detached,
+        LockReply::Acquired { id: 300, outcome: LockOutcome::Busy, granted_count: 1, committed: up_to(5) },
+        LockReply::Listing { id: 300, txns: vec![ListedTxn { ordinal: 1, txn, locks }] },
+    ]
+    .map(Reply::Locks);
+    (requests.into(), replies.into())
+}
+
+fn all_requests() -> Vec<Request> {
+    [requests(), lock_messages().0].concat()
+}
+
 fn all_replies() -> Vec<Reply> {
-    [replies(), votes(), peers()].concat()
+    [replies(), votes(), peers(), lock_messages().1].concat()
 }
 
 /// Formats one line per message, with its variant name and its bytes in hexadecimal.
@@ -228,19 +285,19 @@ fn known_tags<M: Wire>(version: u8) -> Vec<u8> {
 }
 
 fn first_bytes<M: Wire>(messages: &[M]) -> Vec<u8> {
-    let all = messages.iter().map(|message| message.encode_for_version(4)[0]);
+    let all = messages.iter().map(|message| message.encode_for_version(WIRE_OLDEST)[0]);
     all.collect::<std::collections::BTreeSet<u8>>().into_iter().collect()
 }
 
 #[test]
-fn version_4_messages_match_the_released_bytes() {
-    assert_eq!(first_bytes(&requests()), known_tags::<Request>(4), "each has an example");
-    assert_eq!(first_bytes(&all_replies()), known_tags::<Reply>(4), "each has an example");
-    let written = golden_text(&requests(), 4) + &golden_text(&all_replies(), 4);
-    for (written, released) in written.lines().zip(VERSION_4.lines()) {
+fn messages_match_the_released_bytes() {
+    assert_eq!(first_bytes(&all_requests()), known_tags::<Request>(WIRE_OLDEST), "each has an example");
+    assert_eq!(first_bytes(&all_replies()), known_tags::<Reply>(WIRE_OLDEST), "each has an example");
+    let written = golden_text(&all_requests(), WIRE_OLDEST) + &golden_text(&all_replies(), WIRE_OLDEST);
+    for (written, released) in written.lines().zip(RELEASED.lines()) {
         assert_eq!(written, released);
     }
-    assert_eq!(written.lines().count(), VERSION_4.lines().count());
+    assert_eq!(written.lines().count(), RELEASED.lines().count());
 }
 
 fn assert_round_trip<M: Wire + PartialEq + std::fmt::Debug>(messages: &[M], version: u8) {
@@ -257,106 +314,7 @@ fn assert_round_trip<M: Wire + PartialEq + std::fmt::Debug>(messages: &[M], vers
 #[test]
 fn messages_round_trip_in_each_version_and_reject_truncation() {
     for version in WIRE_OLDEST..=WIRE_VERSION {
-        assert_round_trip(&requests(), version);
+        assert_round_trip(&all_requests(), version);
         assert_round_trip(&all_replies(), version);
     }
-}
-
-#[test]
-fn newer_fields_and_messages_are_omitted_for_version_4() {
-    let about = Request::InstanceAttributes { tier: 3, reads: 2 };
-    assert_eq!(about.encode_for_version(4), Bytes::new());
-    assert_round_trip(&[about, Request::TimeIndex(300), Request::BaseBackup(300)], 5);
-    assert_eq!(Request::TimeIndex(300).encode_for_version(4), Bytes::new());
-    assert_round_trip(
-        &[Reply::TimeIndexed { id: 300, at: up_to(5) }, Reply::BaseBackup(Bytes::from_static(b"ab"))],
-        5,
-    );
-    let info = InstanceInfo { name: "shop-0".to_owned(), reads: 2, ..InstanceInfo::default() };
-    let topology =
-        |info: &InstanceInfo| Reply::Topology { writer_slots: Vec::new(), instances: vec![info.clone()] };
-    let read = |version| {
-        Reply::get(&mut WireReader::with_version(topology(&info).encode_for_version(version), version))
-            .expect("whole")
-    };
-    assert_eq!(read(4), topology(&InstanceInfo { reads: 0, ..info.clone() }));
-    assert_eq!(read(5), topology(&info));
-}
-
-#[test]
-fn lock_messages_round_trip_and_are_omitted_for_version_5() {
-    use crate::locks::LockMode;
-    use crate::locks::messages::*;
-    let txn = LockingTxn { number: 300, connection: 17, started_ms: 1 << 40, isolation: 2, weight: None };
-    let targets = vec![
-        LockTarget::Key { key: key("a"), mode: LockMode::Insert },
-        LockTarget::Range { start: key("a"), end: Some(key("b")), lock_gap: true },
-    ];
-    let requests = [
-        LockRequest::Heartbeat { is_attached: true },
-        LockRequest::Attach { instance_count: 3, committed: up_to(5), held: vec![(txn, targets.clone())] },
-        LockRequest::Acquire { id: 300, txn, targets, may_wait: true },
-        LockRequest::StopWaiting { txn: 300 },
-        LockRequest::ReleaseKey { txn: 300, key: key("a") },
-        LockRequest::Release { txn: 300, committed: up_to(5) },
-        LockRequest::List { id: 300 },
-    ]
-    .map(Request::Locks);
-    let locks = vec![ListedLock { key: key("a"), mode: LockMode::Shared, is_granted: true, is_gap: false }];
-    let replies = [
-        LockReply::Heartbeat { instance_count: 3 },
-        LockReply::Detached,
-        LockReply::Acquired { id: 300, outcome: LockOutcome::Busy, granted_count: 1, committed: up_to(5) },
-        LockReply::Listing { id: 300, txns: vec![ListedTxn { ordinal: 1, txn, locks }] },
-    ]
-    .map(Reply::Locks);
-    assert_round_trip(&requests, 6);
-    assert_round_trip(&replies, 6);
-    assert!(requests[0].encode_for_version(5).is_empty() && replies[0].encode_for_version(5).is_empty());
-}
-
-#[test]
-fn purge_fields_and_messages_are_omitted_for_version_5() {
-    use crate::purge::{PurgeStage, PurgeStatus};
-    let status =
-        PurgeStatus { stage: PurgeStage::Prepared, archived: Some(up_to(5)), ..PurgeStatus::default() };
-    let replies = [Reply::PurgeStatus(status), Reply::Purging];
-    let digest = Request::LiveDigest { id: 300, start: key("a"), end: None, at: up_to(5), rows: true };
-    assert!(
-        replies.iter().all(|reply| reply.encode_for_version(5).is_empty())
-            && digest.encode_for_version(5).is_empty()
-    );
-    assert_round_trip(&replies, 6);
-    assert_round_trip(&[digest], 6);
-    let block = |purged| RowBlock {
-        id: 1,
-        start: key("a"),
-        end: None,
-        rows: rows().into_iter().collect(),
-        at: up_to(5),
-        purged,
-    };
-    assert_eq!(block(true).encode_for_version(5), block(false).encode_for_version(4));
-    assert_round_trip(&[block(true), block(false)], 6);
-}
-
-#[test]
-fn further_ranges_are_omitted_for_version_7() {
-    let more = vec![BlockRange { start: key("c"), end: None, bytes_max: 300 }];
-    let read = BlockRequest { start: key("a"), more, ..BlockRequest::default() };
-    let first = read.parts().next().expect("a request has a range");
-    assert_eq!(read.encode_for_version(7), first.encode_for_version(7));
-    assert_round_trip(&[read], 8);
-    let rows = rows().into_iter().collect();
-    let block = RowBlock { id: 1, start: key("a"), end: None, rows, at: up_to(5), purged: true };
-    assert_round_trip(&[Reply::with_blocks(vec![block.clone(), block])], 8);
-}
-
-#[test]
-fn record_gap_becomes_an_empty_range_for_version_6() {
-    use crate::locks::RecordGap;
-    use crate::locks::messages::LockTarget;
-    let gap = LockTarget::Gap(RecordGap { start: key("a"), inside: key("b"), end: key("c") });
-    assert_eq!(gap.encode_for_version(6)[..], [2, 0, 1, 0, 0]);
-    assert_round_trip(&[gap], 7);
 }

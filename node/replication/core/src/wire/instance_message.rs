@@ -82,7 +82,7 @@ pub struct RelayedVotes {
     /// The instances to which the relay has sent the commit, if the votes have decided it.
     pub distributed_to: WriterSlotSet,
 }
-wire_struct!(RelayedVotes { txn, generations, replies } since 8 { distributed_to });
+wire_struct!(RelayedVotes { txn, generations, replies, distributed_to });
 
 /// AUTO_INCREMENT values that the sender has reserved for one statement (RFC 32).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -144,8 +144,8 @@ wire_enum!(InstanceMessage {
     106 => Applied(applied),
     107 => Propose { txn, committed },
     108 => Votes(votes),
-    109 => RelayedCommit(txn) since 8,
-    110 => AppliedBy { txn, readers } since 8,
+    109 => RelayedCommit(txn),
+    110 => AppliedBy { txn, readers },
     111 => SkipIds { request, reserved } since 10,
     112 => SkippedIds { request, used } since 10,
 });
@@ -189,12 +189,11 @@ mod tests {
     }
 
     #[test]
-    fn addresses_round_trip_and_are_omitted_for_version_5() {
+    fn addresses_round_trip() {
         for socket in ["192.0.2.1:7400", "[2001:db8::1]:7400", "[::1]:40000"] {
             let address = InstanceAddress { socket: socket.parse().expect("a valid address"), token: 1 };
             let request = Request::DirectLinks { address, writers: [WriterSlot(15)].into_iter().collect() };
             assert_round_trip(&request);
-            assert!(request.encode_for_version(5).is_empty());
         }
     }
 }

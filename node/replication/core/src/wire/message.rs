@@ -25,9 +25,8 @@ use crate::txn::SharedTxn;
 /// Two things are the same in all versions, so that incompatible builds can report the mismatch: a frame
 /// starts with its version, and [`Reply::Refused`] is the byte 2 followed by a string.
 pub const WIRE_VERSION: u8 = 10;
-/// The oldest supported wire version. It must include the previous release's, because upgrades replace one
-/// node at a time.
-pub const WIRE_OLDEST: u8 = 4;
+/// The oldest supported wire version. It is the previous release's, because upgrades replace one node at a time.
+pub const WIRE_OLDEST: u8 = 9;
 /// The wire version in which data on disk and the payloads of large transactions are encoded, whatever
 /// version the peers use. Changing it needs a new disk format version.
 pub const STORED_VERSION: u8 = 4;
@@ -40,9 +39,9 @@ pub enum PeerIdentity {
     Instance { name: String, ordinal: u16, tier: u8, incarnation: Incarnation },
     /// Another storage node of the volume.
     Storage { id: StorageId, incarnation: Incarnation },
-    /// The archiver, which stores the change log. A release that predates this variant closes the connection.
+    /// The archiver, which stores the change log.
     Archive { incarnation: Incarnation },
-    /// An instance's connection to the lock server. A release that predates this variant closes the connection.
+    /// An instance's connection to the lock server.
     LockClient { ordinal: u16, incarnation: Incarnation },
 }
 wire_enum!(PeerIdentity { 1 => Instance { name, ordinal, tier, incarnation }, 2 => Storage { id, incarnation }, 3 => Archive { incarnation }, 4 => LockClient { ordinal, incarnation } });
@@ -63,7 +62,7 @@ wire_enum!(InstanceRole { 1 => Writer, 2 => Reader });
 pub enum ReachableQuorum {
     None,
     Read,
-    /// Also assumed for a release that does not report it.
+    /// Also assumed until the instance reports another value.
     #[default]
     Write,
 }
@@ -188,7 +187,7 @@ pub struct BlockRequest {
     /// Further ranges to read in the same way. The storage node may omit the last ones, or all of them.
     pub more: Vec<BlockRange>,
 }
-wire_struct!(BlockRequest { id, start, end, reverse, bytes_max, from, newest, at_least } since 8 { more });
+wire_struct!(BlockRequest { id, start, end, reverse, bytes_max, from, newest, at_least, more });
 
 impl BlockRequest {
     /// Returns a request for each of the ranges.
@@ -241,7 +240,7 @@ pub struct RowBlock {
     /// Whether tombstones visible in the request's snapshot may have been purged ([`crate::purge`]).
     pub purged: bool,
 }
-wire_struct!(RowBlock { id, start, end, rows, at } since 6 { purged });
+wire_struct!(RowBlock { id, start, end, rows, at, purged });
 
 /// One item of the feed of decided transactions, which is in apply order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -288,7 +287,20 @@ pub struct InstanceInfo {
     pub address: Option<InstanceAddress>,
     pub quorum: ReachableQuorum,
 }
-wire_struct!(InstanceInfo { name, ordinal, tier, incarnation, role, applied, lag_us, silent_ms, connected } since 5 { reads } since 6 { address } since 7 { quorum });
+wire_struct!(InstanceInfo {
+    name,
+    ordinal,
+    tier,
+    incarnation,
+    role,
+    applied,
+    lag_us,
+    silent_ms,
+    connected,
+    reads,
+    address,
+    quorum
+});
 
 /// The holder of a writer slot, as known to one storage node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -433,14 +445,14 @@ wire_enum!(Request {
     26 => Readers { txn, late },
     27 => Applied(applied),
     28 => Unsubscribe,
-    29 => InstanceAttributes { tier, reads } since 5,
-    30 => TimeIndex(id) since 5,
-    31 => BaseBackup(target_time) since 5,
-    32 => DirectLinks { address, writers } since 6,
-    33 => ReachableQuorum(quorum) since 7,
+    29 => InstanceAttributes { tier, reads },
+    30 => TimeIndex(id),
+    31 => BaseBackup(target_time),
+    32 => DirectLinks { address, writers },
+    33 => ReachableQuorum(quorum),
     40 => Digest { id, start, end, at, rows },
-    41 => LiveDigest { id, start, end, at, rows } since 6,
-    60 => Locks(request) since 6,
+    41 => LiveDigest { id, start, end, at, rows },
+    60 => Locks(request),
 });
 
 /// A message from a storage node.
@@ -637,13 +649,13 @@ wire_enum!(Reply {
     36 => Readers { txn, readers, earlier },
     37 => Applied { incarnation, applied },
     38 => Subscribed { number },
-    39 => TimeIndexed { id, at } since 5,
+    39 => TimeIndexed { id, at },
     40 => DigestIs { id, digest, rows },
-    41 => BaseBackup(bytes) since 5,
-    42 => PurgeStatus(status) since 6,
-    43 => Purging since 6,
-    44 => Blocks(blocks) since 8,
-    60 => Locks(reply) since 6,
+    41 => BaseBackup(bytes),
+    42 => PurgeStatus(status),
+    43 => Purging,
+    44 => Blocks(blocks),
+    60 => Locks(reply),
 });
 
 impl Reply {

@@ -30,7 +30,7 @@ const COUNTED_INDEXES_MAX: usize = 100_000;
 /// What the writer knows about the indexes in the shared tree.
 #[derive(Default)]
 pub(super) struct SharedIndexes {
-    /// Whether the row store may get the format with index trees, which earlier releases refuse.
+    /// Whether the row store may get the format with index trees.
     pub(super) may_separate: bool,
     /// The bytes that were written to each index since it was last measured.
     written: HashMap<IndexId, u64>,
@@ -44,9 +44,9 @@ impl SharedIndexes {
 }
 
 impl RowWriter {
-    /// Allows index trees from now on, if they are not yet allowed and `is_upgraded` returns true.
-    pub(crate) fn allow_index_trees_if(&mut self, is_upgraded: impl FnOnce() -> bool) {
-        self.shared_indexes.may_separate = self.shared_indexes.may_separate || is_upgraded();
+    /// Allows index trees from now on.
+    pub(crate) fn allow_index_trees(&mut self) {
+        self.shared_indexes.may_separate = true;
     }
 
     /// Creates trees for the indexes that are large once these rows are written, or soon will be.

@@ -185,36 +185,53 @@ async fn current_builds_negotiate_the_newest_wire_version() {
     assert_eq!(server.receiver.recv().await.expect("no error"), Some(vec![about]));
 }
 
-/// Emulates a storage node of the previous release at the byte level.
+/// Emulates at the byte level a client that offers `version`, as releases up to 0.4.0 do. Returns what the server receives.
+async fn receive_from_released_client(version: u8) -> (Result<Option<Vec<Request>>, TransportError>, u8) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has free ports");
+    let address = listener.local_addr().expect("a bound socket has an address");
+    let mut client = TcpStream::connect(address).await.expect("the server listens");
+    let (stream, _) = listener.accept().await.expect("a client connects");
+    let (sender, mut receiver) = open::<Reply, Request>(stream, GREETING, None).expect("a connected socket");
+    let offer = [2, 0, 0, 0, 0x84, version, 2, 0, 0, 0, 0x84, 1];
+    let hello = hello("a").encode_for_version(WIRE_OLDEST);
+    let frames = [&offer[..], &(hello.len() as u32 + 1).to_le_bytes(), &[4], &hello].concat();
+    client.write_all(&frames).await.expect("open");
+    (receiver.recv().await, sender.version())
+}
+
 #[tokio::test]
-async fn peer_on_previous_wire_version_receives_nothing_newer() {
+async fn client_of_the_previous_release_is_accepted_and_an_older_one_is_refused() {
+    let (received, version) = receive_from_released_client(WIRE_OLDEST).await;
+    assert_eq!((received.expect("no error"), version), (Some(vec![hello("a")]), WIRE_OLDEST));
+    let (received, _) = receive_from_released_client(WIRE_OLDEST - 1).await;
+    let reason =
+        received.expect_err("an older release").incompatibility_reason().expect("the versions differ");
+    assert!(reason.contains(&format!("uses network protocol version {}", WIRE_OLDEST - 1)), "{reason}");
+}
+
+#[tokio::test]
+async fn server_of_the_previous_release_receives_its_own_version() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has free ports");
     let address = listener.local_addr().expect("a bound socket has an address").to_string();
     let released = async {
         let (mut stream, _) = listener.accept().await.expect("a client connects");
-        stream.write_all(GREETING).await.expect("open");
+        stream.write_all(&[&GREETING[..], &tls::TLS_OFFER].concat()).await.expect("open");
         let mut offer = [0; 12];
         stream.read_exact(&mut offer).await.expect("open");
-        // The version offer is an empty two-part message, which that release ignores.
-        assert_eq!(offer, [2, 0, 0, 0, 0x84, WIRE_VERSION, 2, 0, 0, 0, 0x84, 1]);
-        let beat = Reply::Beat { beat: 1, lease: 0 }.encode_for_version(4);
-        let frame = [&(beat.len() as u32 + 1).to_le_bytes()[..], &[4], &beat].concat();
+        let part = WIRE_OLDEST | PART_FLAG;
+        assert_eq!(offer, [2, 0, 0, 0, part, WIRE_VERSION, 2, 0, 0, 0, part, 1]);
+        let beat = Reply::Beat { beat: 1, lease: 0 }.encode_for_version(WIRE_OLDEST);
+        let frame = [&(beat.len() as u32 + 1).to_le_bytes()[..], &[WIRE_OLDEST], &beat].concat();
         stream.write_all(&frame).await.expect("open");
         stream
     };
     let (mut stream, client) = tokio::join!(released, connect(&address, None));
     let (sender, mut replies) = client.expect("the server listens");
     assert_eq!(replies.recv().await.expect("no error"), Some(vec![Reply::Beat { beat: 1, lease: 0 }]));
-    assert_eq!(sender.version(), 4);
-    sender.send(&Request::InstanceAttributes { tier: 1, reads: 2 }).expect("open");
     sender.send(&Request::Unsubscribe).expect("open");
-    let mut frames = [0; 5 + 6];
-    stream.read_exact(&mut frames).await.expect("open");
-    assert_eq!(
-        frames,
-        [1, 0, 0, 0, 4, 2, 0, 0, 0, 4, 28],
-        "an empty frame in place of what it does not know"
-    );
+    let mut frame = [0; 6];
+    stream.read_exact(&mut frame).await.expect("open");
+    assert_eq!(frame, [2, 0, 0, 0, WIRE_OLDEST, 28]);
 }
 
 #[tokio::test]

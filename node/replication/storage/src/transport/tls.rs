@@ -18,8 +18,7 @@ use super::tls_records::{self, RecordDecryptor, RecordEncryptor, TrafficSecrets}
 use super::{Receiver, TransportError};
 use crate::certificates::{Certificates, NodeRole};
 
-/// The empty frame that a server sends after the greeting to offer TLS. The frame has wire version 4, because
-/// builds without TLS support skip it only then. This build ignores that version byte.
+/// The empty frame that a server sends after the greeting to offer TLS. The client ignores its version byte.
 pub(super) const TLS_OFFER: [u8; 5] = [1, 0, 0, 0, 4];
 /// The first bytes of a TLS handshake. They cannot be confused with a plaintext frame: read as a frame
 /// length, the handshake's first three bytes exceed the size of any client's first frame.

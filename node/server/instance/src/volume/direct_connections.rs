@@ -37,7 +37,7 @@ impl DirectConnections {
                 let version = sender.version();
                 let connection = DirectConnection { number, version, sender, out: BytesMut::new() };
                 self.0.insert(instance, connection);
-                vec![DirectLinkEvent::Up(instance, writer_slot, version)]
+                vec![DirectLinkEvent::Up(instance, writer_slot)]
             }
             DirectConnectionEvent::Messages { instance, connection, messages }
                 if self.is_current(instance, connection) =>

@@ -65,7 +65,7 @@ fn move_indexes(
     mut run: impl FnMut(TestVolume, WriterStep) -> TestVolume,
 ) -> TestVolume {
     let flush: WriterStep = |writer, low| {
-        writer.allow_index_trees_if(|| true);
+        writer.allow_index_trees();
         writer.apply(&[], low);
         writer.persist()
     };

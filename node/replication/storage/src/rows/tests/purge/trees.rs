@@ -15,7 +15,7 @@ pub(super) fn tree_of(table: char) -> TreeId {
 impl TestVolume {
     fn with_trees() -> TestVolume {
         let mut volume = TestVolume::new(PurgeStage::Active);
-        volume.rows.writer.allow_index_trees_if(|| true);
+        volume.rows.writer.allow_index_trees();
         volume
     }
     /// Writes 1 MiB, in flushes so small that the index gets no tree before it has rows to move.
@@ -45,7 +45,7 @@ fn only_large_indexes_get_a_tree_and_only_after_the_upgrade() {
     let mut volume = TestVolume::new(PurgeStage::Active);
     volume.load_index('m');
     assert_eq!((volume.trees(), volume.rows.writer.capture_files().expect("backup").format), (vec![None], 2));
-    volume.rows.writer.allow_index_trees_if(|| true);
+    volume.rows.writer.allow_index_trees();
     volume.commit((0..1_000).map(|table| key(&format!("a{table:03}--row"))), Some(1 << 10));
     volume.commit([row('z', 1)], Some(8));
     (8..11).for_each(|part| volume.write_part('m', part));
@@ -146,7 +146,7 @@ fn snapshots_stay_consistent_while_indexes_change_trees() {
             1 => {
                 volume.flush();
                 volume = volume.crash();
-                volume.rows.writer.allow_index_trees_if(|| true);
+                volume.rows.writer.allow_index_trees();
             }
             _ => {}
         }
