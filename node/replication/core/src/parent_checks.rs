@@ -1,14 +1,10 @@
 //! Read checks that require a row only to exist, for the parents of foreign keys (`docs/rfcs/0009-foreign-keys.md`).
 //!
 //! A parent check conflicts with a deletion or a seal of its key that the transaction has not seen, but not with an
-//! update. It is a [`ReadCheck`] with a reserved base. An earlier release takes that base for a
-//! [purge floor](crate::purge::floor), and so lets the check conflict with every unseen write.
+//! update. It is a [`ReadCheck`] with a reserved base.
 
 use crate::ids::{Height, Key, KeyVersion, TxnId};
 use crate::txn::{ReadCheck, Txn};
-
-/// The first wire version whose storage nodes let a parent check pass an update.
-pub const MIN_WIRE_VERSION: u8 = 9;
 
 /// Returns the base that marks a parent check. No real version has its transaction, and no floor has an odd height.
 pub fn base() -> KeyVersion {

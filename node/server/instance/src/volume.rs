@@ -93,8 +93,6 @@ struct VolumeSharedState {
     read_lease_until: AtomicU64,
     /// The random ID that the storage nodes chose when they formed the volume. Set by the first connection.
     volume_id: AtomicU64,
-    /// One bit for each storage node whose last connection had a wire version without parent checks.
-    nodes_without_parent_checks: AtomicU64,
     /// The promotion tier.
     tier: AtomicU8,
     realism: SharedSimulatedDelays,
@@ -244,9 +242,6 @@ impl Volume for VolumeHandle {
             self.shared.counters.commit_latency.record(begun.elapsed(), 1);
         }
         response.unwrap_or_else(|_| Err(CommitError::Unknown("the instance is stopping".into())))
-    }
-    fn supports_parent_checks(&self) -> bool {
-        self.shared.nodes_without_parent_checks.load(Ordering::Relaxed) == 0
     }
     fn count_merged_commits(&self, count: usize, latency: Duration) {
         let (counters, count) = (&self.shared.counters, count as u64);

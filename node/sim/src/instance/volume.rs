@@ -6,7 +6,6 @@ use std::sync::atomic::AtomicBool;
 use bytes::Bytes;
 use node_core::ids::{TxnId, VersionVector};
 use node_core::instance::{ReplyHandleTypes, SessionRequest};
-use node_core::parent_checks;
 use node_core::txn::{BulkPayload, Write, estimated_encoded_size};
 use node_core::wire::{BlockRequest, RowBlock};
 use node_engine::{CommitError, Proposal, Volume};
@@ -15,7 +14,6 @@ use node_store_api::row_store::StoreError;
 
 use super::threads::with_host;
 use super::workload::invalid_key;
-use crate::net::ProcessId;
 
 /// Reads return this much less than the engine requests, so that the small tables have several blocks.
 const BLOCK_SIZE_DIVISOR: u32 = 32;
@@ -77,14 +75,6 @@ impl Volume for SimVolume {
             with_host(|_, context| context.oracle.counts.rejected += 1);
         }
         result
-    }
-
-    fn supports_parent_checks(&self) -> bool {
-        with_host(|_, context| {
-            let mut nodes =
-                context.versions.iter().filter(|(process, _)| matches!(process, ProcessId::Node(_)));
-            nodes.all(|(_, version)| *version >= parent_checks::MIN_WIRE_VERSION)
-        })
     }
 
     fn count_merged_commits(&self, count: usize, _latency: std::time::Duration) {

@@ -3,7 +3,6 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use node_core::injected_bugs::InjectedBug;
-use node_core::parent_checks;
 use node_core::quorum::ClusterMode;
 use node_sim::{SimBug, SimConfig, SimReport, Simulation};
 
@@ -25,15 +24,11 @@ fn run(seed: u64, injected_bug: SimBug) -> SimReport {
 }
 
 #[test]
-fn updates_of_parents_reject_no_child_once_the_storage_nodes_have_parent_checks() {
-    let rejected = |seed, version| {
-        let setup = SimConfig { shared_parents: true, ..config(seed, SimBug::None) };
-        Simulation::with_wire_version(seed, setup, version).run().rejected
-    };
+fn updates_of_parents_reject_no_child() {
     for seed in 0..SEEDS {
-        assert_eq!(rejected(seed, parent_checks::MIN_WIRE_VERSION), 0, "seed {seed}");
+        let setup = SimConfig { shared_parents: true, ..config(seed, SimBug::None) };
+        assert_eq!(Simulation::new(seed, setup).run().rejected, 0, "seed {seed}");
     }
-    assert!((0..SEEDS).any(|seed| rejected(seed, parent_checks::MIN_WIRE_VERSION - 1) > 0));
 }
 
 #[test]

@@ -514,9 +514,6 @@ mod tests {
     struct UnusedVolume;
 
     impl Volume for UnusedVolume {
-        fn supports_parent_checks(&self) -> bool {
-            false
-        }
         fn read_blocks(&self, _: BlockRequest) -> Result<Vec<RowBlock>, StoreError> {
             Err(StoreError::Killed)
         }

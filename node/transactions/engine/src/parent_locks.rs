@@ -5,9 +5,9 @@
 //! up. Its commit reads those rows again, and its proposal has [parent checks](node_core::parent_checks), which later
 //! updates do not invalidate.
 //!
-//! While a storage node runs an earlier release, the proposal checks the exact version instead. If the storage
-//! nodes reject the commit because of an update, the transaction is proposed again. The same holds for an
-//! update that the read checks of undecided children have blocked.
+//! Until the volume purges, the proposal checks the exact version instead. If the storage nodes reject the commit
+//! because of an update, the transaction is proposed again. The same holds for an update that the read checks of
+//! undecided children have blocked.
 //!
 //! A storage node also rejects a seal or a read range if it lacks the details of an unseen commit. Such a
 //! transaction waits for those commits, and is proposed again unless one of them has doomed it.
@@ -160,7 +160,7 @@ impl EngineTxn {
 
     /// Turns the read checks of the rows that are locked only as parents into parent checks.
     pub(super) fn use_parent_checks(&self, checks: &mut [ReadCheck]) {
-        if !self.parents.keys.is_empty() && self.volume.supports_parent_checks() {
+        if !self.parents.keys.is_empty() {
             for check in checks.iter_mut().filter(|check| self.parents.keys.contains(&check.key)) {
                 check.base = Some(parent_checks::base());
             }

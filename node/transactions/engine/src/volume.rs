@@ -22,8 +22,6 @@ pub trait Volume: Send + Sync + 'static {
     /// Proposes a transaction and waits for its outcome. When this returns `Ok`, `Engine::apply` has already
     /// been called with the transaction. The proposal must contain at least one write.
     fn commit(&self, proposal: Proposal) -> Result<TxnId, CommitError>;
-    /// Returns false if a storage node is known to predate [`node_core::parent_checks`].
-    fn supports_parent_checks(&self) -> bool;
     /// Adds to the statistics that a committed proposal, which took `latency`, carried `count` more transactions.
     fn count_merged_commits(&self, _count: usize, _latency: Duration) {}
     /// Calls `Engine::skip_reserved_ids` on the other instances, and returns the results that arrive in time.

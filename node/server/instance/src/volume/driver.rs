@@ -108,7 +108,6 @@ pub fn start(
         reads_until: AtomicU64::new(u64::MAX),
         read_lease_until: AtomicU64::new(0),
         volume_id: AtomicU64::new(0),
-        nodes_without_parent_checks: AtomicU64::new(0),
         tier: AtomicU8::new(config.tier),
         realism: SharedSimulatedDelays::default(),
         has_failed: watch::Sender::new(false),
@@ -329,12 +328,6 @@ impl VolumeDriver {
         match event {
             StorageLinkEvent::Up { node, generation, sender, zone, volume_id } => {
                 self.shared.volume_id.store(volume_id, Ordering::Release);
-                let older_nodes = &self.shared.nodes_without_parent_checks;
-                if sender.version() < node_core::parent_checks::MIN_WIRE_VERSION {
-                    older_nodes.fetch_or(1 << node.0, Ordering::Relaxed);
-                } else {
-                    older_nodes.fetch_and(!(1 << node.0), Ordering::Relaxed);
-                }
                 let near = self.zone.as_ref() == Some(&zone);
                 self.connections[usize::from(node.0)] = Some(StorageConnection {
                     generation,
@@ -515,8 +508,7 @@ impl VolumeDriver {
         }
     }
 
-    /// Returns the request that sends this instance's attributes after the handshake. A storage node of the
-    /// previous release ignores it, and learns a new promotion tier only at the next handshake.
+    /// Returns the request that sends this instance's attributes after the handshake.
     fn attributes_request(&self) -> Request {
         Request::InstanceAttributes { tier: self.tier, reads: format_versions::MAX_SUPPORTED }
     }

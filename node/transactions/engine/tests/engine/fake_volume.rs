@@ -222,10 +222,6 @@ impl Volume for FakeVolumeClient {
         Ok(self.decide(state, proposal, false))
     }
 
-    fn supports_parent_checks(&self) -> bool {
-        false
-    }
-
     fn read_index(&self, _: &AtomicBool) -> Result<(), StoreError> {
         self.deliver();
         Ok(())
