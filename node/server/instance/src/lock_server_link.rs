@@ -71,22 +71,22 @@ impl LockServerLink {
     async fn maintain_connection(self: Arc<Self>, node: StorageId) {
         let mut has_failed = self.has_failed.clone();
         loop {
-            let is_outdated = tokio::select! {
+            tokio::select! {
                 biased;
-                _ = has_failed.wait_for(|has_failed| *has_failed) => false,
-                is_outdated = self.run_connection(node) => is_outdated,
-            };
-            self.client.on_disconnected(node, is_outdated);
+                _ = has_failed.wait_for(|has_failed| *has_failed) => {}
+                () = self.run_connection(node) => {}
+            }
+            self.client.on_disconnected(node);
             tokio::time::sleep(RECONNECT_DELAY).await;
         }
     }
 
-    /// Connects to a node and handles its replies until the connection ends. Returns whether the node closed
-    /// the connection without a reply. Errors are not logged, because the volume's connection reports them.
-    async fn run_connection(&self, node: StorageId) -> bool {
+    /// Connects to a node and handles its replies until the connection ends. Errors are not logged,
+    /// because the volume's connection reports them.
+    async fn run_connection(&self, node: StorageId) {
         let connected =
             transport::connect(&self.addresses[usize::from(node.0)], self.certificates.as_deref()).await;
-        let Ok((sender, mut receiver)) = connected else { return false };
+        let Ok((sender, mut receiver)) = connected else { return };
         // If the connection has closed, the next read reports it.
         let _ = sender.send(&self.hello);
         // The sender is used only after the first reply, which determines the wire version.
@@ -94,10 +94,9 @@ impl LockServerLink {
             Some(Box::new(move |request| _ = sender.send(&Request::Locks(request))));
         while let Ok(Some(replies)) = receiver.recv().await {
             for reply in replies {
-                let Reply::Locks(reply) = reply else { return false };
+                let Reply::Locks(reply) = reply else { return };
                 self.client.on_reply(node, reply, unused_sender.take());
             }
         }
-        unused_sender.is_some()
     }
 }

@@ -14,7 +14,7 @@ use node_api::replication::ReplicationStatus;
 use node_coordination::cluster_locks::ClusterLockAgent;
 use node_core::ids::Incarnation;
 use node_core::quorum::ClusterMode;
-use node_engine::{Engine, EngineStore, LockServerClient, STORAGE_OUTDATED_WARNING};
+use node_engine::{Engine, EngineStore, LockServerClient};
 use node_error_codes::ER_UNKNOWN_ERROR;
 use node_locks::Mutex;
 use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
@@ -320,11 +320,7 @@ impl MysqlServer {
         self.requests_binary_log() != self.backend.instance.variables.is_binary_log_open()
     }
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
-        let mut all = self.backend.instance.variables.ineffective_parameters();
-        if self.enabled_lock_server().is_some_and(|link| link.needs_storage_upgrade()) {
-            all.insert("borealis_row_locks".to_owned(), STORAGE_OUTDATED_WARNING.to_owned());
-        }
-        all
+        self.backend.instance.variables.ineffective_parameters()
     }
     fn enabled_lock_server(&self) -> Option<&Arc<LockServerClient>> {
         self.lock_server.as_ref().filter(|_| self.backend.instance.variables.has_cluster_row_locks())

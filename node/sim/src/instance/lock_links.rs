@@ -89,7 +89,7 @@ impl SimInstance {
             client.on_reply(storage_id(node), reply, Some(sender));
         } else {
             self.lock_links.connections[node] = None;
-            client.on_disconnected(storage_id(node), false);
+            client.on_disconnected(storage_id(node));
         }
     }
 }

@@ -31,7 +31,6 @@ const ISOLATION_LEVELS: [IsolationLevel; 4] = [
     IsolationLevel::Serializable,
 ];
 
-pub const STORAGE_OUTDATED_WARNING: &str = "borealis_row_locks = CLUSTER has no effect until the storage nodes are upgraded: row locks block only sessions on the same instance";
 const NO_SERVER_WARNING: &str = "No storage node responds to lock requests: this statement's row locks block only sessions on this instance";
 const OVER_LIMIT_WARNING: &str = "The lock server's memory limit is reached: some of this statement's row locks block only sessions on this instance. Use smaller transactions";
 
@@ -127,7 +126,6 @@ impl EngineTxn {
             LockOutcome::Deadlock => return Err(self.abort_as_deadlock_victim(first)),
             LockOutcome::Granted | LockOutcome::Busy => None,
             LockOutcome::OverLimit => Some(OVER_LIMIT_WARNING),
-            LockOutcome::NoServer if link.needs_storage_upgrade() => Some(STORAGE_OUTDATED_WARNING),
             LockOutcome::NoServer => Some(NO_SERVER_WARNING),
         };
         if let Some(locks) = &mut self.cluster_locks {

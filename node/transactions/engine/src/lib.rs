@@ -67,7 +67,6 @@ use self::snapshots::SnapshotRegistry;
 use self::undecided_commits::UndecidedCommits;
 use self::xa_transactions::PreparedTxns;
 
-pub use self::cluster_row_locks::STORAGE_OUTDATED_WARNING;
 pub use self::lock_server_client::{LockRequestSender, LockServerClient};
 pub use self::lock_wait_stats::LockWaitStats;
 pub use self::store::EngineStore;

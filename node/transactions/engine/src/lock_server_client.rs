@@ -23,17 +23,10 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
 /// The outcome of a lock request, and the commits that the instance must apply before the transaction reads.
 pub(crate) type LockResponse = (LockOutcome, VersionVector);
 
-#[derive(Default)]
-struct NodeConnection {
-    sender: Option<LockRequestSender>,
-    /// Whether the node closed the last connection without a reply, as a release without a lock server does.
-    is_outdated: bool,
-}
-
 struct LinkState {
     client: LockClient,
     /// Indexed by storage node id.
-    nodes: Vec<NodeConnection>,
+    nodes: Vec<Option<LockRequestSender>>,
     /// The sessions that wait for a lock, by transaction number.
     waiters: HashMap<u64, Arc<Oneshot<LockResponse>>>,
     /// The sessions that wait for a listing, by request id.
@@ -60,7 +53,7 @@ impl LockServerClient {
             start_transport: Mutex::new(Some(Box::new(start_transport))),
             state: Mutex::new(LinkState {
                 client: LockClient::new(nodes),
-                nodes: (0..nodes).map(|_| NodeConnection::default()).collect(),
+                nodes: (0..nodes).map(|_| None).collect(),
                 waiters: HashMap::new(),
                 listings: HashMap::new(),
                 is_closed: false,
@@ -137,12 +130,6 @@ impl LockServerClient {
         self.state.lock().waiters.len()
     }
 
-    /// Returns whether there is no lock server because storage nodes run an earlier release.
-    pub fn needs_storage_upgrade(&self) -> bool {
-        let state = self.state.lock();
-        state.client.has_no_server() && state.nodes.iter().any(|node| node.is_outdated)
-    }
-
     /// Calls the client and performs its actions.
     fn update<T>(&self, call: impl FnOnce(&mut LinkState) -> T) -> T {
         let mut state = self.state.lock();
@@ -152,7 +139,7 @@ impl LockServerClient {
         for action in state.client.take_actions() {
             match action {
                 LockClientAction::Send(node, request) => {
-                    let sender = state.nodes[usize::from(node.0)].sender.as_ref();
+                    let sender = state.nodes[usize::from(node.0)].as_ref();
                     _ = sender.map(|send| send(request));
                 }
                 LockClientAction::Resume { txn, outcome, committed } => {
@@ -180,16 +167,16 @@ impl LockServerClient {
     pub fn on_reply(&self, node: StorageId, reply: LockReply, sender: Option<LockRequestSender>) {
         self.update(|state| {
             if sender.is_some() {
-                state.nodes[usize::from(node.0)] = NodeConnection { sender, is_outdated: false };
+                state.nodes[usize::from(node.0)] = sender;
             }
             state.client.on_reply(node, reply);
         });
     }
 
-    /// `is_outdated` means that the node has closed the connection without a reply.
-    pub fn on_disconnected(&self, node: StorageId, is_outdated: bool) {
+    /// Handles the end of a connection, or of an attempt to connect.
+    pub fn on_disconnected(&self, node: StorageId) {
         self.update(|state| {
-            state.nodes[usize::from(node.0)] = NodeConnection { sender: None, is_outdated };
+            state.nodes[usize::from(node.0)] = None;
             state.client.on_disconnected(node);
         });
     }
@@ -198,7 +185,7 @@ impl LockServerClient {
     pub fn close(&self) {
         self.update(|state| {
             state.is_closed = true;
-            state.nodes.fill_with(NodeConnection::default);
+            state.nodes.fill_with(|| None);
             (0..).take(state.nodes.len()).for_each(|node| state.client.on_disconnected(StorageId(node)));
         });
     }
