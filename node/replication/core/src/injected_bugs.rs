@@ -107,8 +107,6 @@ pub enum InjectedBug {
     UndecidedCommitUnlocked,
     /// XA ROLLBACK forgets a transaction whose XA PREPARE is undecided.
     UndecidedPrepareForgotten,
-    /// A disconnected instance assumes that the others run a release without cluster locks.
-    UnknownReleaseCountsAsOld,
     /// An instance that cannot commit reports that it can.
     AliveWithoutQuorum,
     /// The binary log orders transactions without regard to what they have seen.

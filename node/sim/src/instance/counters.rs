@@ -183,14 +183,8 @@ impl CounterClient {
             return self.commit(txn, &local);
         }
         let target = TableLockTarget { database: DATABASE.to_owned(), table: TABLE.to_owned(), write: true };
-        let _lock = match cluster.is_supported()? {
-            true => Some(cluster.acquire_tables(
-                TableLockScope::Tables(vec![target]),
-                &mut local,
-                &self.context,
-            )?),
-            false => local.acquire(name, MetadataLockMode::NoReadWrite, &self.context).map(|()| None)?,
-        };
+        let _lock =
+            cluster.acquire_tables(TableLockScope::Tables(vec![target]), &mut local, &self.context)?;
         self.increment_without_row_locks(&local)
     }
 

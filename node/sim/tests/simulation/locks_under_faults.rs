@@ -72,7 +72,6 @@ fn healthy_writers_continue_after_any_fault_of_an_instance() {
 fn injected_bugs_are_detected() {
     for (bug, scenario) in [
         (InjectedBug::UndecidedCommitUnlocked, lose_the_write_quorum as fn(u64)),
-        (InjectedBug::UnknownReleaseCountsAsOld, lose_the_write_quorum),
         (InjectedBug::UndecidedPrepareForgotten, lose_the_write_quorum),
         (InjectedBug::AliveWithoutQuorum, fail_one_instance),
     ] {

@@ -31,7 +31,6 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::lock_rows::{fence_key, participant_key, table_queue_key};
 use node_store_api::lock_watch::LockRowWatches;
 use node_store_api::row_store::{Isolation, Key, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
-use node_tables::format_versions;
 
 use self::queue::{LockQueue, LockRequest};
 use self::rows::{FenceRow, ParticipantRow, lock_row, read_checked, read_row};
@@ -125,21 +124,6 @@ impl ClusterLocks {
             unlocked_version: AtomicU64::new(u64::MAX),
             table_state: Mutex::default(),
         }
-    }
-
-    /// Returns whether every instance runs a release that has cluster locks.
-    pub fn is_supported(&self) -> SqlResult<bool> {
-        self.host.all_instances_support_format(format_versions::CLUSTER_LOCKS)
-    }
-
-    /// Fails with error 1235 while an instance runs a release without cluster locks.
-    pub fn require_support(&self, feature: &str) -> SqlResult<()> {
-        if self.is_supported()? {
-            return Ok(());
-        }
-        Err(SqlError::unsupported(format!(
-            "{feature} in a multi-master cluster until all instances are upgraded"
-        )))
     }
 
     /// Makes a session's commit respect the cluster's locks. Call this just before committing a transaction

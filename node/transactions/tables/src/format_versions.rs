@@ -15,17 +15,18 @@
 //! ([`crate::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
 //! changing anything.
 //!
-//! Every instance advertises the highest version that it can read, and writes a version above 1 only if all
-//! other instances support it (`node_coordination::ClusterHost::all_instances_support_format`). Instances can therefore be
-//! upgraded or downgraded one at a time.
+//! Every instance advertises the highest version that it can read, and writes a version that the previous release
+//! lacks only if all other instances support it (`node_coordination::ClusterHost::all_instances_support_format`).
+//! Instances can therefore be upgraded or downgraded one at a time.
 
-use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::wire::{InstanceInfo, InstanceRole};
 use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// The format that every release can read.
 pub const INITIAL: u8 = 1;
+/// The format that every instance of a cluster reads, because older releases cannot connect to the storage nodes.
+const PREVIOUS_RELEASE: u8 = 7;
 /// The format version that adds tables that are still being populated
 /// ([`crate::definition::TableState::Unfilled`]).
 pub const UNFILLED_TABLES: u8 = 2;
@@ -35,7 +36,7 @@ pub const EXTENDED_TYPES: u8 = 3;
 /// The format version whose instances generate AUTO_INCREMENT values above the ranges that other writers have
 /// reserved.
 pub const ID_RESERVATIONS: u8 = 4;
-/// The format version whose instances respect `node_coordination::cluster_locks`.
+/// The format version that adds the rows of `node_coordination::cluster_locks`.
 pub const CLUSTER_LOCKS: u8 = 4;
 /// The format version that adds FULLTEXT indexes whose [`crate::fulltext::TokenizerOptions`] are not
 /// the defaults.
@@ -78,17 +79,32 @@ pub fn check_supported(version: u8) -> SqlResult<()> {
 
 /// Returns whether all instances can read a catalog format, or `None` if that is not known yet.
 pub fn format_support(instances: &[InstanceInfo], version: u8) -> Option<bool> {
-    if version <= INITIAL {
+    if version <= PREVIOUS_RELEASE {
         return Some(true);
     }
-    if instances.is_empty() && is_injected(InjectedBug::UnknownReleaseCountsAsOld) {
-        return Some(false);
-    }
-    // An instance sends its format version before its first heartbeat, unless its release has none.
+    // An instance sends its format version before its first heartbeat.
     let has_reported = |info: &&InstanceInfo| {
         info.reads > 0 || info.role == InstanceRole::Writer || !info.applied.is_empty()
     };
     let oldest = instances.iter().filter(has_reported).map(|info| info.reads).min()?;
     let is_connecting = |info: &InstanceInfo| !has_reported(&info) && info.silent_ms == 0;
     (oldest < version || !instances.iter().any(is_connecting)).then_some(oldest >= version)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_format_is_undecided_until_the_instances_have_reported() {
+        let support = |formats: &[u8]| {
+            let instances =
+                formats.iter().map(|reads| InstanceInfo { reads: *reads, ..InstanceInfo::default() });
+            format_support(&instances.collect::<Vec<_>>(), PREVIOUS_RELEASE + 1)
+        };
+        assert_eq!([support(&[]), support(&[PREVIOUS_RELEASE + 1, 0])], [None, None]);
+        assert_eq!(support(&[PREVIOUS_RELEASE + 1, PREVIOUS_RELEASE]), Some(false));
+        assert_eq!(support(&[PREVIOUS_RELEASE + 1; 2]), Some(true));
+        assert_eq!(format_support(&[], PREVIOUS_RELEASE), Some(true));
+    }
 }

@@ -59,19 +59,14 @@ impl Session {
         if targets.is_empty() {
             return Ok(None);
         }
-        let reason = if cluster.is_supported()? {
-            let scope = TableLockScope::SchemaChange { targets, allows_reads };
-            let mut local = self.engine.acquire_explicit_locks(&[])?;
-            match cluster.acquire_tables(scope, &mut local, &self.context) {
-                // DROP TABLE must remain possible when full disks refuse the lock's row.
-                Err(error) if error.code == ER_GET_ERRNO => "the volume refuses writes",
-                result => return result.map(|lock| Some((local, lock))),
-            }
-        } else {
-            "an instance runs an earlier release"
-        };
-        let text =
-            format!("This statement did not wait for transactions on other instances, because {reason}");
+        let scope = TableLockScope::SchemaChange { targets, allows_reads };
+        let mut local = self.engine.acquire_explicit_locks(&[])?;
+        match cluster.acquire_tables(scope, &mut local, &self.context) {
+            // DROP TABLE must remain possible when full disks refuse the lock's row.
+            Err(error) if error.code == ER_GET_ERRNO => {}
+            result => return result.map(|lock| Some((local, lock))),
+        }
+        let text = "This statement did not wait for transactions on other instances, because the volume refuses writes";
         self.context.session.lock().warn(WarningLevel::Warning, NO_EFFECT_WARNING, text);
         Ok(None)
     }

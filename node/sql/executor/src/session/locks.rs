@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use node_coordination::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
-use node_error_codes::{ER_NOT_SUPPORTED_YET, ER_PARSE_ERROR};
+use node_error_codes::ER_PARSE_ERROR;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Ddl, Statement};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
 use node_sql_parser::ast::{AlterAction, LockStatement, LockedTable, PartitionChange};
 use node_sql_types::accounts::Privileges;
-use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
+use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::TableName;
 use node_tables::definition::TableDef;
 
@@ -111,7 +111,6 @@ impl Session {
     fn acquire_global_read_lock(&mut self) -> SqlResult<()> {
         let local = match self.context.instance.coordination.cluster_locks.get() {
             Some(cluster) => {
-                cluster.require_support("FLUSH TABLES WITH READ LOCK")?;
                 let mut local = self.engine.acquire_explicit_locks(&[])?;
                 let lock = cluster.acquire_tables(TableLockScope::GlobalRead, &mut local, &self.context)?;
                 self.explicit_locks.cluster_changes = Some(lock);
@@ -134,22 +133,18 @@ impl Session {
         // WRITE request that waits for the global read lock would deadlock.
         let is_needed = !lock_set.modes.is_empty() && self.explicit_locks.cluster_changes.is_none();
         if let Some(cluster) = self.context.instance.coordination.cluster_locks.get().filter(|_| is_needed) {
-            if cluster.is_supported()? {
-                let targets = lock_set.modes.iter().map(|((database, table), mode)| TableLockTarget {
-                    database: database.clone(),
-                    table: table.clone(),
-                    write: *mode == MetadataLockMode::NoReadWrite,
-                });
-                let mut local = self.engine.acquire_explicit_locks(&[])?;
-                let lock = cluster.acquire_tables(
-                    TableLockScope::Tables(targets.collect()),
-                    &mut local,
-                    &self.context,
-                )?;
-                return Ok((local, Some(lock)));
-            }
-            let text = "LOCK TABLES blocks only sessions on this instance until all instances are upgraded";
-            self.context.session.lock().warn(WarningLevel::Warning, ER_NOT_SUPPORTED_YET, text);
+            let targets = lock_set.modes.iter().map(|((database, table), mode)| TableLockTarget {
+                database: database.clone(),
+                table: table.clone(),
+                write: *mode == MetadataLockMode::NoReadWrite,
+            });
+            let mut local = self.engine.acquire_explicit_locks(&[])?;
+            let lock = cluster.acquire_tables(
+                TableLockScope::Tables(targets.collect()),
+                &mut local,
+                &self.context,
+            )?;
+            return Ok((local, Some(lock)));
         }
         let locks: Vec<(MetadataLockKey, MetadataLockMode)> = lock_set
             .modes

@@ -60,7 +60,7 @@ impl ClusterLocks {
         let index = u32::try_from(request.connection).ok().and_then(|id| id.checked_sub(1));
         let ordinal = index.map(|index| (index % CONNECTION_ID_STEP) as u16);
         let ordinal = match ordinal {
-            Some(ordinal) if ordinal != self.process.ordinal && self.is_supported()? => ordinal,
+            Some(ordinal) if ordinal != self.process.ordinal => ordinal,
             _ => return Ok(KillOutcome::UnknownConnection),
         };
         let participant: Option<ParticipantRow> = read_row(

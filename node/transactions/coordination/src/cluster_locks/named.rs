@@ -38,7 +38,6 @@ impl ClusterLocks {
             *count += 1;
             return Ok(true);
         }
-        self.require_support("GET_LOCK")?;
         let (key, no_wait) = (named_queue_key(name), wait.is_some_and(|wait| wait.is_zero()));
         if no_wait && self.live_holder(&key, killed)?.is_some() {
             return Ok(false);

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use node_coordination::cluster_locks::{ClusterLocks, FailureDetector, InstanceProcess};
 use node_core::liveness::InstanceHealth;
-use node_tables::format_versions::CLUSTER_LOCKS;
 
 use crate::tests::{TestClient, TestServer};
 
@@ -48,15 +47,4 @@ fn session_whose_lock_was_revoked_cannot_commit() {
     }
     first.client().run("INSERT INTO t VALUES (4)");
     assert_eq!(new.rows("SELECT id FROM t"), "4");
-}
-
-#[test]
-fn cluster_locks_are_refused_beside_an_older_release() {
-    let server = TestServer::with_peer_format(CLUSTER_LOCKS - 1);
-    let mut client = client_with_cluster_locks(&server, 0);
-    assert_eq!(client.error("SELECT GET_LOCK('job', 0)").0, 1235);
-    assert_eq!(client.error("FLUSH TABLES WITH READ LOCK").0, 1235);
-    client.run("CREATE TABLE t (id INT); LOCK TABLES t WRITE");
-    assert!(client.rows("SHOW WARNINGS").contains("blocks only sessions on this instance"));
-    client.run("INSERT INTO t VALUES (1); UNLOCK TABLES");
 }
