@@ -11,7 +11,6 @@ use node_tables::catalog_rows::{
     next_table_id_key, pending_ddl_key, table_key, temporary_table_key, write_table,
 };
 use node_tables::definition::{FIRST_TABLE_ID, TableDef, TableState};
-use node_tables::format_versions::UNFILLED_TABLES;
 
 use crate::garbage_collection::queue_for_deletion;
 use crate::identity::owner_record;
@@ -146,9 +145,7 @@ impl CatalogSession<'_> {
         } else if let Some(change) = filled_by {
             let pending = PendingDdl { created_table: true, ..owner_record(self.instance, &table, &[]) };
             change.write_pending_row(txn, table.id, pending)?;
-            if self.instance.host.all_instances_support_format(UNFILLED_TABLES)? {
-                table.state = TableState::Unfilled;
-            }
+            table.state = TableState::Unfilled;
         }
         write_table(txn, &table)
     }

@@ -15,7 +15,6 @@ use node_tables::catalog_rows::{
     pending_deletions_range, scan_all, stored_table_id, table_key, temporary_tables_range,
 };
 use node_tables::definition::TableDef;
-use node_tables::format_versions::DEAD_RANGES;
 
 use crate::CatalogSession;
 use crate::definitions::remove_table;
@@ -69,12 +68,11 @@ impl CatalogSession<'_> {
             let rows = txn.scan(&range, false, marked_min, ReadMode::Latest)?;
             Ok((rows.len(), rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>()))
         })?;
-        let can_mark = || self.instance.host.all_instances_support_format(DEAD_RANGES);
-        let mut needs_marker = (key_count == marked_min || bytes >= DEAD_RANGE_BYTES_MIN) && can_mark()?;
+        let mut needs_marker = key_count == marked_min || bytes >= DEAD_RANGE_BYTES_MIN;
         if key_count > 0 && !needs_marker {
             match self.delete_range(range.clone()) {
                 // A disk that is too full for deletions still has room for a marker.
-                Err(error) if error.code == ER_GET_ERRNO && can_mark()? => needs_marker = true,
+                Err(error) if error.code == ER_GET_ERRNO => needs_marker = true,
                 deleted => deleted?,
             }
         }

@@ -6,7 +6,7 @@
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
-//! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], [`DEAD_RANGES`] and the [`BINARY_LOG`] |
+//! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], dead ranges and the [`BINARY_LOG`] |
 //! | 6 | inbound [`REPLICATION`] and blue/green deployments |
 //! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log, [`TEMPLATES`] and [`DATABASE_FAULT_RULES`] |
 //! | 8 | indexes with [`CHARSET_WEIGHTS`] |
@@ -47,8 +47,6 @@ pub const ARRAY_INDEX_ENTRIES: u8 = 4;
 pub const UNICODE_WEIGHTS: u8 = 5;
 /// The format version whose instances apply `node_fault_rules::rules`.
 pub const FAULT_RULES: u8 = 5;
-/// The format version that adds the markers of [`node_core::dead_ranges`].
-pub const DEAD_RANGES: u8 = 5;
 /// The format version that adds [`node_sql_types::schema::ColumnDef::is_computed_on_read`].
 pub const COMPUTED_COLUMNS: u8 = 5;
 /// The format version that adds `node_binlog_store`.

@@ -10,7 +10,6 @@ use node_binlog_store::{BinaryLog, PurgeLimit};
 use node_locks::Mutex;
 use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::SqlResult;
-use node_tables::format_versions::BINARY_LOG;
 
 use crate::schema::rds_configuration::RdsConfiguration;
 use crate::session::SessionManager;
@@ -72,7 +71,7 @@ impl BinaryLogAgent {
             let mut applied = sessions.log_agent_state().applied_request.lock();
             let has_gtids = variables.requests_gtids();
             let request = Some((host.writer_term(), is_on));
-            let is_new = *applied != request && (!is_on || host.all_instances_support_format(BINARY_LOG)?);
+            let is_new = *applied != request;
             if is_new {
                 // Turning the log off cannot be undone, and another writer may just have stored newer parameters.
                 log.catch_up()?;

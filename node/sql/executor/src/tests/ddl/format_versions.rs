@@ -1,4 +1,4 @@
-//! Storage format versions: newer ones are refused, and are written only once all instances can read them.
+//! Storage format versions: newer ones are refused.
 
 use std::thread;
 
@@ -7,7 +7,7 @@ use node_sql_types::accounts::AccountName;
 use node_store_api::row_store::{Key, ReadMode, RowStore, TxnOptions};
 use node_tables::catalog_rows::{account_key, decode, event_key, pending_ddl_range, routine_key, table_key};
 use node_tables::definition::TableDef;
-use node_tables::format_versions::{COMPUTED_COLUMNS, INITIAL, MAX_SUPPORTED};
+use node_tables::format_versions::{COMPUTED_COLUMNS, MAX_SUPPORTED};
 
 use crate::tests::{TestClient, TestServer};
 
@@ -124,15 +124,6 @@ fn name_of_an_unfilled_table_can_be_reused() {
     assert_eq!(next.error("DROP TABLE s").0, 1051);
     next.run("CREATE TABLE s (id INT PRIMARY KEY); INSERT INTO s VALUES (1)");
     assert_eq!(next.rows("SELECT * FROM s"), "1");
-}
-
-#[test]
-fn new_formats_are_not_written_while_an_older_instance_runs() {
-    let server = TestServer::with_peer_format(INITIAL);
-    crash_during_create_table_as(&server);
-    let row = row_of(&server, &table_key("test", "s"));
-    assert_eq!(row[8], b'{');
-    assert!(!String::from_utf8_lossy(&row).contains("Unfilled"));
 }
 
 #[test]
