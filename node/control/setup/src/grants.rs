@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crds::setup::GrantSpec;
-use node_error_codes::{ER_BAD_DB_ERROR, ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE};
 
-use super::sql::{SqlError, quote_name};
+use super::sql::quote_name;
 
 pub const ALL: &str = "ALL PRIVILEGES";
 const GRANT_OPTION: &str = "GRANT OPTION";
@@ -79,18 +78,6 @@ impl Grants {
     }
 }
 
-/// Returns a wider form of a `REVOKE` that failed because its table or column was dropped. Older images check that
-/// the table exists unless the statement includes `CREATE`, and that each named column exists.
-pub fn widen_revoke(statement: &str, error: &SqlError) -> Option<String> {
-    let [name, rest] = split_outside_quotes(statement.strip_prefix("REVOKE ")?, " ON ")[..] else {
-        return None;
-    };
-    // A privilege on a table covers the same privilege on its columns.
-    let name = name.split_once(" (").map_or(name, |(name, _)| name);
-    matches!(error, SqlError::Server { code: ER_BAD_DB_ERROR | ER_BAD_FIELD_ERROR | ER_NO_SUCH_TABLE, .. })
-        .then(|| format!("REVOKE CREATE, {name} ON {rest}"))
-}
-
 /// Splits `text` at each separator that is outside backticks and parentheses.
 fn split_outside_quotes<'a>(text: &'a str, separator: &str) -> Vec<&'a str> {
     let (mut parts, mut start, mut is_quoted, mut in_parentheses) = (Vec::new(), 0, false, false);
@@ -155,15 +142,5 @@ mod tests {
     fn all_is_revoked_before_a_shorter_list_is_granted() {
         let statements = changes(&["GRANT ALL PRIVILEGES ON `a`.* TO `u`@`%`"], &[(&["SELECT"], "a", None)]);
         assert_eq!(statements, ["REVOKE ALL PRIVILEGES ON `a`.* FROM u", "GRANT SELECT ON `a`.* TO u"]);
-    }
-
-    #[test]
-    fn only_a_revoke_on_a_dropped_object_is_widened() {
-        let widen =
-            |statement, code| widen_revoke(statement, &SqlError::Server { code, message: String::new() });
-        let revoke = "REVOKE SELECT (`c`) ON `a`.`b ON c` FROM u";
-        assert_eq!(widen(revoke, 1146).unwrap(), "REVOKE CREATE, SELECT ON `a`.`b ON c` FROM u");
-        assert_eq!(widen(revoke, 1054), widen(revoke, 1146));
-        assert_eq!([widen(revoke, 1142), widen("GRANT SELECT ON `a`.`t` TO u", 1146)], [None, None]);
     }
 }

@@ -11,7 +11,7 @@ use node_error_codes::{
 };
 
 use super::definers;
-use super::grants::{Grants, widen_revoke};
+use super::grants::Grants;
 use super::sql::{self, SqlError, digest, execute, query, query_bytes, quote_text};
 
 const JOURNAL: &str = "borealis_operator.users";
@@ -102,31 +102,17 @@ pub fn apply(
 fn apply_grants(connection: &mut Conn, account: &str, desired: &Grants) -> Result<(), UserError> {
     // One grant that fails, such as on a table that does not exist yet, must not hold back the others.
     let mut failure = None;
-    // The second round restores what a widened REVOKE has removed, and reports what it has not.
-    for may_widen in [true, false] {
-        let lines = query(connection, &format!("SHOW GRANTS FOR {account}"))?;
-        let mut has_widened = false;
-        for statement in Grants::parse(lines.iter().map(|[line]| line.as_str())).changes_to(desired, account)
-        {
-            let mut result = execute(connection, &statement);
-            if may_widen
-                && let Some(wider) = result.as_ref().err().and_then(|error| widen_revoke(&statement, error))
-            {
-                (result, has_widened) = (execute(connection, &wider), true);
-            }
-            match result {
-                // An earlier REVOKE has already removed the privilege.
-                Ok(())
-                | Err(SqlError::Server {
-                    code: ER_NONEXISTING_GRANT | ER_NONEXISTING_TABLE_GRANT | ER_NONEXISTING_PROC_GRANT,
-                    ..
-                }) => {}
-                Err(error) if error.is_transient() => return Err(error.into()),
-                Err(error) => _ = failure.get_or_insert(UserError::Grant { statement, error }),
-            }
-        }
-        if !has_widened {
-            break;
+    let lines = query(connection, &format!("SHOW GRANTS FOR {account}"))?;
+    for statement in Grants::parse(lines.iter().map(|[line]| line.as_str())).changes_to(desired, account) {
+        match execute(connection, &statement) {
+            // An earlier REVOKE has already removed the privilege.
+            Ok(())
+            | Err(SqlError::Server {
+                code: ER_NONEXISTING_GRANT | ER_NONEXISTING_TABLE_GRANT | ER_NONEXISTING_PROC_GRANT,
+                ..
+            }) => {}
+            Err(error) if error.is_transient() => return Err(error.into()),
+            Err(error) => _ = failure.get_or_insert(UserError::Grant { statement, error }),
         }
     }
     failure.map_or(Ok(()), Err)
