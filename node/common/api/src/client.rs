@@ -108,7 +108,7 @@ impl NodeClient {
         self.post("/v1/pause", request, Some(authorization)).await.map(drop)
     }
 
-    /// Tells a former writer that the cluster endpoint has just left it. Older releases respond with status 404.
+    /// Tells a former writer that the cluster endpoint has just left it.
     pub async fn report_endpoint_move(&self, authorization: &str) -> Result<(), ClientError> {
         let request = self.request(Method::POST, "/v1/endpoint-moved", Some(authorization));
         self.send(request, Bytes::new()).await.map(drop)
@@ -120,7 +120,7 @@ impl NodeClient {
         self.send(request, Bytes::new()).await.map(drop)
     }
 
-    /// Tells a node the IP addresses of the storage pods. Older releases respond with status 404.
+    /// Tells a node the IP addresses of the storage pods.
     pub async fn send_address_hints(
         &self,
         hints: &AddressHints,

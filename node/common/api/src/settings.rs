@@ -46,7 +46,7 @@ impl FromStr for SettingsGeneration {
     }
 }
 
-/// Body of `POST /v1/settings`. Earlier releases send and read only the fields of `settings`.
+/// Body of `POST /v1/settings`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SettingsUpdate {

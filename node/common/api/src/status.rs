@@ -9,7 +9,7 @@ use crate::{ClusterMode, Fault, InstanceSettings, NodeTlsMode, SettingsGeneratio
 /// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[allow(clippy::large_enum_variant, reason = "the crds crate has released these variants without a box")]
+#[allow(clippy::large_enum_variant, reason = "most statuses are those of instances")]
 pub enum NodeStatus {
     /// The status of a database instance.
     Instance(InstanceStatus),
@@ -67,13 +67,13 @@ pub struct InstanceStatus {
     /// Number of open client connections.
     pub connections: u64,
     /// Seconds since the last client session ended, or 0 while one is open. Sessions of the operator and of other
-    /// instances do not count. Older releases do not report it.
+    /// instances do not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_seconds: Option<u64>,
     /// Whether the instance refuses new clients because its cluster is pausing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub refuses_clients: bool,
-    /// Number of voting storage nodes that the instance is connected to. Older releases do not report it.
+    /// Number of voting storage nodes that the instance is connected to.
     pub storage_nodes: Option<u8>,
     /// Number of tables that are still stored in an earlier release's format and must be rebuilt. Such a
     /// table can be read, but writes to it wait for the rebuild.
@@ -89,8 +89,7 @@ pub struct InstanceStatus {
     /// writer. This simulates stale DNS after a failover (`spec.realism`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub endpoint_waits: bool,
-    /// The state of the instance's settings. Older releases, which read settings only at startup, do not
-    /// report it.
+    /// The state of the instance's settings. `None` while a simulated fault has stopped the instance.
     pub settings: Option<SettingsStatus>,
     /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -136,7 +135,7 @@ pub struct StorageStatus {
     /// The progress of the background check for disk corruption (scrubbing).
     pub scrub: ScrubStatus,
     /// For each writer, the position in its transaction stream up to which this storage node knows the
-    /// outcome of every transaction. Older releases do not report it.
+    /// outcome of every transaction.
     pub ordered: Option<Vec<WriterSlotPosition>>,
     /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -309,8 +308,7 @@ pub enum InstanceState {
 pub struct SettingsStatus {
     /// The newest settings that the instance knows, from its command line, a request or the volume.
     pub told: InstanceSettings,
-    /// The generation of those settings, with an empty source if they have none. Older releases, which do not store
-    /// settings, do not report it.
+    /// The generation of those settings, with an empty source if they have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<SettingsGeneration>,
     /// Parameters that take effect only after a restart.

@@ -51,7 +51,7 @@ pub struct Conflict {
     pub index: Option<String>,
     /// The key in that index, as far as it can be displayed.
     pub row: String,
-    /// What the transactions had in common: `row`, `range`, `reference` or `definition`. Empty before release 0.3.0.
+    /// What the transactions had in common: `row`, `range`, `reference` or `definition`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub cause: String,
     /// The writer slot number of the instance that won the conflict, once it is known. In multi-master mode
