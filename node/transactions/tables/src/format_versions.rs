@@ -5,7 +5,7 @@
 //! | 1 | the format read by releases with wire version 4 |
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
-//! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
+//! | 4 | reserved ranges of AUTO_INCREMENT values, [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
 //! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], dead ranges and the [`BINARY_LOG`] |
 //! | 6 | inbound [`REPLICATION`] and blue/green deployments |
 //! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log, [`TEMPLATES`] and [`DATABASE_FAULT_RULES`] |
@@ -33,9 +33,6 @@ pub const UNFILLED_TABLES: u8 = 2;
 /// The format version that adds spatial types, multi-valued indexes, and the collations marked
 /// [`node_sql_types::collation::CollationInfo::needs_extended_format`].
 pub const EXTENDED_TYPES: u8 = 3;
-/// The format version whose instances generate AUTO_INCREMENT values above the ranges that other writers have
-/// reserved.
-pub const ID_RESERVATIONS: u8 = 4;
 /// The format version that adds the rows of `node_coordination::cluster_locks`.
 pub const CLUSTER_LOCKS: u8 = 4;
 /// The format version that adds FULLTEXT indexes whose [`crate::fulltext::TokenizerOptions`] are not
