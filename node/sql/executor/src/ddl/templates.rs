@@ -25,7 +25,6 @@ use node_tables::catalog_rows::{
     table_key, table_version_stamp, tables_range, write_table,
 };
 use node_tables::definition::{DatabaseDef, TableDef, TableState};
-use node_tables::format_versions::TEMPLATES;
 
 use super::{DdlExecutor, drop_events};
 use definitions::DefinitionCopier;
@@ -133,9 +132,6 @@ impl DdlExecutor<'_> {
     }
 
     fn check_templates_allowed(&self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
-        if !self.host.all_instances_support_format(TEMPLATES)? {
-            return Err(SqlError::unsupported("template databases until all instances are upgraded"));
-        }
         if is_logging(txn)? {
             return Err(SqlError::unsupported("template databases while the binary log is on"));
         }

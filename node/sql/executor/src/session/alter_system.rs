@@ -9,7 +9,6 @@ use node_sql_types::schema::TableName;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use node_store_api::row_store::ReadMode;
 use node_tables::catalog_rows::replica_fault_key;
-use node_tables::format_versions::{DATABASE_FAULT_RULES, FAULT_RULES};
 
 use super::{ResultSink, Session};
 
@@ -56,10 +55,6 @@ impl Session {
     fn add_fault_rule(&self, rule: &FaultRule) -> SqlResult<()> {
         let (host, view) = (&self.context.instance.host, self.schema_view().without_temporary_tables());
         let refuse = |text: &str| Err(SqlError::new(ER_UNKNOWN_ERROR, text));
-        let format = if rule.database.is_some() { DATABASE_FAULT_RULES } else { FAULT_RULES };
-        if !host.all_instances_support_format(format)? {
-            return Err(SqlError::unsupported("fault rules until all instances are upgraded"));
-        }
         if rule.action == FaultAction::Failover && (host.multi_master() || host.replicas().len() < 2) {
             return refuse("FAILOVER needs a single-master cluster with a replica. Use CRASH instead");
         }

@@ -189,9 +189,6 @@ fn what_would_affect_another_database_is_refused() {
     assert_eq!(client.rows("SHOW TABLES FROM other"), "c");
     assert_eq!(client.error("DROP DATABASE other; DROP DATABASE test; RESET DATABASE work").0, 1049);
     assert_eq!(client.rows("TABLE b"), "1 2");
-    let mut upgrading = TestServer::with_peer_format(6).client();
-    assert_eq!(upgrading.error("CREATE DATABASE c FROM TEMPLATE test").0, 1235);
-    assert_eq!(upgrading.error("ALTER SYSTEM SIMULATE HANG BEFORE READ IN DATABASE test").0, 1235);
 }
 
 #[test]
