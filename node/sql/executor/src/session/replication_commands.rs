@@ -22,7 +22,6 @@ use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use node_store_api::row_store::{LockWait, ReadMode, StoreTxn, TxnOptions};
 use node_tables::catalog_rows::deployment_key;
-use node_tables::format_versions::REPLICATION;
 
 use super::{ResultSink, Session, SessionManager};
 use crate::binary_log::BinaryLogAgent;
@@ -377,9 +376,6 @@ impl Session {
             self.require_single_writer()?;
         }
         let instance = self.context.instance.clone();
-        if !instance.host.all_instances_support_format(REPLICATION)? {
-            return Err(SqlError::unsupported("replication before all instances have been upgraded"));
-        }
         let options = TxnOptions { read_only: false, ..self.txn_options() };
         let mut _drained = None;
         match command {

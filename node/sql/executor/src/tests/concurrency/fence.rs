@@ -3,7 +3,6 @@
 use node_api::blue_green::{DeploymentMember, DeploymentRecord, Phase};
 use node_api::replication::{ClusterObservation, ReplicationCommand};
 use node_sql_types::error::SqlResult;
-use node_tables::format_versions::REPLICATION;
 
 use crate::ReplicationAgent;
 use crate::tests::{TestClient, TestServer};
@@ -122,7 +121,4 @@ fn prepared_transaction_or_earlier_release_prevents_a_fence() {
     enter(&mut client, Phase::Fenced, u64::MAX).unwrap();
     assert_eq!(stored(&mut client).failure.as_deref(), Some("blue has a prepared XA transaction"));
     client.run("XA COMMIT 'a'");
-
-    let mut beside_earlier_release = TestServer::with_peer_format(REPLICATION - 1).client();
-    assert_eq!(store(&mut beside_earlier_release, first_record()).unwrap_err().code, 1235);
 }
