@@ -114,7 +114,7 @@ fn writer_lifts_a_fence_at_its_deadline_without_a_controller() {
 }
 
 #[test]
-fn prepared_transaction_or_earlier_release_prevents_a_fence() {
+fn prepared_transaction_prevents_a_fence() {
     let server = TestServer::new();
     let mut client = blue(&server);
     client.run("XA START 'a'; INSERT INTO t VALUES (2); XA END 'a'; XA PREPARE 'a'");

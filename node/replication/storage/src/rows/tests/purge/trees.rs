@@ -41,7 +41,7 @@ impl TestVolume {
 }
 
 #[test]
-fn only_large_indexes_get_a_tree_and_only_after_the_upgrade() {
+fn only_large_indexes_get_a_tree_and_only_once_trees_are_allowed() {
     let mut volume = TestVolume::new(PurgeStage::Active);
     volume.load_index('m');
     assert_eq!((volume.trees(), volume.rows.writer.capture_files().expect("backup").format), (vec![None], 2));
