@@ -14,6 +14,8 @@ use crate::virtual_table::{SessionTxnState, VirtualTableModule};
 
 /// A scan locks this many rows one at a time, so that it holds no locks beyond a row that it waits for.
 const UNBATCHED_ROWS: usize = 8;
+/// With a lock server, a scan that a LIMIT may end locks one row ahead for this many rows that it has examined.
+const EXAMINED_ROWS_PER_ROW_AHEAD: usize = 16;
 
 /// The state of a scan that locks rows.
 #[derive(Default)]
@@ -114,13 +116,17 @@ impl TableScan {
     }
 
     /// Returns the size of the next batch, which locks all of its rows and gaps before SQLite examines the first.
-    fn locking_batch_rows(&self) -> usize {
-        // A scan that a LIMIT may end, or that skips locked rows, must not hide unused rows from other workers.
-        if self.examined_rows < UNBATCHED_ROWS || self.may_end_early || self.module.access.skips_locked_rows()
-        {
+    fn locking_batch_rows(&self, txn: &dyn StoreTxn) -> usize {
+        // SKIP LOCKED must not hide unused rows from other workers.
+        if self.examined_rows < UNBATCHED_ROWS || self.module.access.skips_locked_rows() {
             1
-        } else {
+        } else if !self.may_end_early {
             self.examined_rows.min(self.batch)
+        } else if txn.has_other_writers() && txn.has_locks_on_all_writers() {
+            // Each batch takes a round trip to the lock server.
+            (self.examined_rows / EXAMINED_ROWS_PER_ROW_AHEAD).clamp(1, self.batch)
+        } else {
+            1
         }
     }
 
@@ -143,7 +149,7 @@ impl TableScan {
         if self.locking.last_key.is_none() && !access.skips_locked_rows() {
             self.lock_range_start(&range, index.is_some(), txn)?;
         }
-        let limit = self.locking_batch_rows().min(self.remaining_rows);
+        let limit = self.locking_batch_rows(txn).min(self.remaining_rows);
         let found = txn
             .scan(&range, self.path.descending, limit, scan_mode)
             .map_err(|error| map_lock_error(error, access))?;
