@@ -154,9 +154,11 @@ impl<'a> DdlExecutor<'a> {
                     let key = database_key(name);
                     let row =
                         txn.lock(&key, executor.wait)?.ok_or_else(|| SqlError::unknown_database(name))?;
-                    let changed = DatabaseDef { collation: *collation, ..decode(&row)? };
-                    executor.require_format_support(changed.format_version())?;
-                    Ok(txn.put(key, encode_with_format(changed.format_version(), 1, &changed)?)?)
+                    let mut changed: templates::StoredDatabase = decode(&row)?;
+                    changed.definition.collation = *collation;
+                    let format = changed.definition.format_version();
+                    executor.require_format_support(format)?;
+                    Ok(txn.put(key, encode_with_format(format, 1, &changed)?)?)
                 })?;
                 return Ok(1);
             }

@@ -4,6 +4,7 @@
 //! definition gets only the rows that differ. Any other table is copied under a new ID.
 
 mod definitions;
+mod origins;
 mod renaming;
 mod rows;
 
@@ -24,10 +25,11 @@ use node_tables::catalog_rows::{
     database_key, decode, encode, encode_with_format, routine_key, routines_ranges, scan_all, stamp,
     table_key, table_version_stamp, tables_range, write_table,
 };
-use node_tables::definition::{DatabaseDef, TableDef, TableState};
+use node_tables::definition::{TableDef, TableState};
 
 use super::{DdlExecutor, drop_events};
 use definitions::DefinitionCopier;
+pub(crate) use origins::StoredDatabase;
 pub(crate) use renaming::rename_templates;
 
 /// The instance forgets all copies when it knows this many, because other instances may have dropped them.
@@ -68,7 +70,7 @@ impl KnownCopies {
 /// A consistent state of the template.
 struct TemplateSnapshot {
     txn: Box<dyn StoreTxn>,
-    database: DatabaseDef,
+    database: StoredDatabase,
     tables: Tables,
     routines: Vec<Routine>,
     /// The versions from before the snapshot. They are still current only if the snapshot has all their changes.
@@ -117,10 +119,10 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<()> {
         let versions = self.transaction(|executor, txn| {
             executor.check_templates_allowed(txn)?;
-            let row = txn.get(&database_key(name), ReadMode::Update)?;
-            let database = row.as_deref().map(decode::<DatabaseDef>).transpose()?;
+            let database = StoredDatabase::read(txn, name, ReadMode::Update)?;
             // The statement was authorized for this template.
-            let database = database.filter(|it| is_explicit || it.template.as_ref() == Some(&template.name));
+            let database =
+                database.filter(|it| is_explicit || it.definition.template.as_ref() == Some(&template.name));
             let database = database.ok_or_else(SqlError::stale_definition)?;
             if !is_explicit {
                 drop_events(txn, name)?;
@@ -143,20 +145,19 @@ impl DdlExecutor<'_> {
         &mut self,
         txn: &mut dyn StoreTxn,
         name: &str,
-        current: Option<&DatabaseDef>,
+        current: Option<&StoredDatabase>,
         template: &Template,
     ) -> SqlResult<EqualVersions> {
         self.store.wait_for_acknowledged_commits(&self.options.killed)?;
         let mut source = self.read_template(&template.name)?;
         let version = self.engine.context.instance.variables.version;
         let copier = DefinitionCopier::new(template, name, &source.tables, &source.routines, version);
-        let database = DatabaseDef {
-            name: name.to_owned(),
-            collation: source.database.collation,
-            template: current.map_or_else(|| Some(template.name.clone()), |it| it.template.clone()),
-        };
+        let database = source.database.copied_to(name, current);
         if current != Some(&database) {
-            txn.put(database_key(name), encode_with_format(database.format_version(), 1, &database)?)?;
+            txn.put(
+                database_key(name),
+                encode_with_format(database.definition.format_version(), 1, &database)?,
+            )?;
         }
         let routines = source.routines.iter().map(|routine| copier.routine(routine));
         replace_routines(txn, name, routines.collect::<SqlResult<_>>()?)?;
@@ -210,8 +211,8 @@ impl DdlExecutor<'_> {
         let isolation = Isolation::RepeatableRead;
         let mut txn = self.store.begin(TxnOptions { isolation, read_only: true, ..self.options.clone() });
         txn.begin_statement()?;
-        let row = txn.get(&database_key(name), ReadMode::Snapshot)?;
-        let database = decode(&row.ok_or_else(|| SqlError::unknown_database(name))?)?;
+        let database = StoredDatabase::read(&mut *txn, name, ReadMode::Snapshot)?;
+        let database = database.ok_or_else(|| SqlError::unknown_database(name))?;
         let mut tables = self.read_tables(&mut *txn, name, ReadMode::Snapshot)?;
         tables.retain(|_, table| table.state != TableState::Unfilled);
         let routines = read_routines(&mut *txn, name, ReadMode::Snapshot)?;

@@ -10,7 +10,11 @@ use node_sql_types::literals::quote_identifier;
 use node_sql_types::name_case::fold_name;
 use node_sql_types::schema::programs::Routine;
 use node_sql_types::sql_mode::SqlMode;
+use node_tables::catalog_rows::database_key;
 use node_tables::definition::TableDef;
+
+use super::StoredDatabase;
+use crate::schema::SchemaView;
 
 /// The words after which a name is that of a database.
 const DATABASE_PREFIXES: &[&[&str]] = &[
@@ -97,21 +101,18 @@ impl<'a> DatabaseRenamer<'a> {
 
 /// Returns the dynamic SQL of a stored program in `database`, with that name in place of those of its templates.
 pub(crate) fn rename_templates(
-    catalog: &dyn Catalog,
+    catalog: &SchemaView,
     database: &str,
     mut text: String,
     mode: SqlMode,
 ) -> SqlResult<String> {
-    let mut templates = vec![database.to_owned()];
-    let mut next = catalog.database(database)?.and_then(|it| it.template);
-    while let Some(template) = next.filter(|name| !templates.contains(name)) {
-        next = catalog.database(&template)?.and_then(|it| it.template);
-        if tokenize(&text, mode)?.iter().any(|token| identifier(token).as_ref() == Some(&template)) {
-            let tables = [catalog.all_tables(&template)?, catalog.all_tables(database)?].concat();
-            let routines = [catalog.all_routines(&template)?, catalog.all_routines(database)?].concat();
-            text = DatabaseRenamer::new(&template, database, tables, &routines).rename(&text, mode)?;
+    let stored: Option<StoredDatabase> = catalog.load_current(&database_key(database))?;
+    for template in stored.iter().flat_map(StoredDatabase::origins) {
+        if tokenize(&text, mode)?.iter().any(|token| identifier(token).as_ref() == Some(template)) {
+            let tables = [catalog.all_tables(template)?, catalog.all_tables(database)?].concat();
+            let routines = [catalog.all_routines(template)?, catalog.all_routines(database)?].concat();
+            text = DatabaseRenamer::new(template, database, tables, &routines).rename(&text, mode)?;
         }
-        templates.push(template);
     }
     Ok(text)
 }

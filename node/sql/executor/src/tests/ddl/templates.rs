@@ -138,7 +138,10 @@ fn the_dynamic_sql_of_a_copy_never_reaches_its_template() {
     client.run("CREATE PROCEDURE delegate(sql_text TEXT) CALL tools.run(sql_text)");
     client.run("CREATE PROCEDURE execute_prepared() EXECUTE s");
     client.run("CREATE DATABASE work FROM TEMPLATE test; CREATE DATABASE later FROM TEMPLATE work");
+    client.run("CREATE DATABASE adopted; RESET DATABASE adopted FROM TEMPLATE test");
+    client.run("ALTER DATABASE adopted COLLATE utf8mb4_bin");
     for (copy, call) in [
+        ("adopted", "run('DELETE FROM test.t')"),
         ("work", "run(CONCAT('DELETE FROM te', 'st.', 't'))"),
         ("work", "run('TRUNCATE `test` . `t`')"),
         ("work", "run('/*!50000 DELETE test FROM test.t AS test */')"),
@@ -159,7 +162,7 @@ fn the_dynamic_sql_of_a_copy_never_reaches_its_template() {
     client.run("CALL work.run('SELECT note INTO @note FROM test.t')");
     assert_eq!(client.rows("SELECT @note"), "test.example.com");
     assert_eq!(client.error("PREPARE s FROM 'DELETE FROM test.t'; CALL work.execute_prepared()").0, 1235);
-    client.run("CALL later.run('DROP DATABASE IF EXISTS test')");
+    client.run("DROP DATABASE work; CALL later.run('DROP DATABASE IF EXISTS test')");
     assert_eq!(client.rows("TABLE test.t"), "seed");
 
     // A database that returns to an earlier state is still the one that its strings name.
