@@ -122,6 +122,7 @@ const SCENARIOS: &[(&[&str], Scenario)] = &[
     (&["event_scheduler", "server_id"], events_run),
     (&["borealis_max_transaction_bytes"], transactions_are_limited),
     (&["aurora_read_replica_read_committed"], replicas_can_ignore_read_committed),
+    (&["max_prepared_stmt_count"], prepared_statements_are_limited),
     (&["init_connect"], connections_are_initialized),
     (
         &["session_track_schema", "session_track_state_change", "session_track_system_variables"],
@@ -449,6 +450,33 @@ fn events_run(cluster: &PlaygroundFixture) {
     poll(DEFAULT_TIMEOUT, || (query_value(&mut admin, "SELECT COUNT(*) FROM ids") > 0).then_some(()))
         .expect("it runs");
     run(&mut admin, "DROP EVENT tick");
+}
+
+fn prepared_statements_are_limited(cluster: &PlaygroundFixture) {
+    const COUNT: &str = "SELECT VARIABLE_VALUE FROM performance_schema.global_status WHERE VARIABLE_NAME = 'Prepared_stmt_count'";
+    let mut admin = cluster.connect(&cluster.writer());
+    let wait_for_count = |admin: &mut Conn, count: &str| {
+        poll(DEFAULT_TIMEOUT, || (result(admin, COUNT) == count).then_some(())).expect("the count changes");
+    };
+    run(&mut admin, "SET GLOBAL max_prepared_stmt_count = 2");
+    for ending in ["close", "reset", "change user", "disconnect", "kill"] {
+        wait_for_count(&mut admin, "0");
+        let mut client = cluster.connect(&cluster.writer());
+        let statement = client.prep("DO 1").expect("there is room");
+        run(&mut client, "PREPARE s FROM 'DO 2'; PREPARE s FROM 'DO 3'");
+        assert_eq!(error_code(&admin.prep("DO 4").map(drop)), Some(1461), "{ending}");
+        assert_eq!(result(&mut admin, "PREPARE s FROM 'DO 5'"), "1461");
+        match ending {
+            "close" => client.close(statement).and_then(|()| client.query_drop("DEALLOCATE PREPARE s")),
+            "reset" => client.reset(),
+            "change user" => client.change_user(ChangeUserOpts::default()),
+            "kill" => admin.query_drop(format!("KILL {}", client.connection_id())),
+            _ => continue,
+        }
+        .expect(ending);
+        wait_for_count(&mut admin, "0");
+    }
+    run(&mut admin, "SET GLOBAL max_prepared_stmt_count = DEFAULT");
 }
 
 fn transactions_are_limited(cluster: &PlaygroundFixture) {

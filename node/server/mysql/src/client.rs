@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use node_error_codes::{
-    ER_KILL_DENIED_ERROR, ER_MAX_PREPARED_STMT_COUNT_REACHED, ER_NO_SUCH_THREAD, ER_STMT_HAS_NO_OPEN_CURSOR,
-    ER_WRONG_ARGUMENTS,
+    ER_KILL_DENIED_ERROR, ER_NO_SUCH_THREAD, ER_STMT_HAS_NO_OPEN_CURSOR, ER_WRONG_ARGUMENTS,
 };
 
 use crate::codec::{MalformedPacket, PayloadReader};
@@ -19,9 +18,6 @@ use crate::prepared_statement::{ParameterError, PreparedStatement};
 use crate::responder::{ClientInput, Responder, RowFormat};
 use crate::server_context::ServerContext;
 use crate::value::Column;
-
-/// Maximum number of prepared statements per connection.
-const STATEMENTS_MAX: usize = 16_382;
 
 /// What the connection does after a command.
 #[derive(Debug, PartialEq, Eq)]
@@ -225,12 +221,6 @@ impl Client {
     }
 
     fn prepare(&mut self, sql: &[u8], out: &mut PacketWriter) {
-        if self.statements.len() >= STATEMENTS_MAX {
-            let text = format!(
-                "Can't create more than max_prepared_stmt_count statements (current value: {STATEMENTS_MAX})"
-            );
-            return write_error(out, &MysqlError::new(ER_MAX_PREPARED_STMT_COUNT_REACHED, text));
-        }
         self.last_statement = self.last_statement.wrapping_add(1).max(1);
         let id = self.last_statement;
         let outcome = self.current_statement_outcome();

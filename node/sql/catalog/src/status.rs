@@ -116,12 +116,28 @@ pub struct StatusCounters {
     questions: AtomicU64,
     /// One counter for each of [`STATUS_VARIABLES`].
     all: Vec<AtomicU64>,
+    pub prepared_statements: PreparedStatementCounters,
+}
+
+/// Counts the prepared statements of both the binary protocol and SQL's PREPARE.
+#[derive(Default)]
+pub struct PreparedStatementCounters {
+    /// The statements that exist, which `max_prepared_stmt_count` limits.
+    pub open: AtomicU64,
+    pub prepares: AtomicU64,
+    pub executions: AtomicU64,
+    pub closes: AtomicU64,
 }
 
 impl Default for StatusCounters {
     fn default() -> Self {
         let all = STATUS_VARIABLES.iter().map(|_| AtomicU64::default()).collect();
-        Self { started_at: Instant::now(), questions: AtomicU64::default(), all }
+        Self {
+            started_at: Instant::now(),
+            questions: AtomicU64::default(),
+            all,
+            prepared_statements: PreparedStatementCounters::default(),
+        }
     }
 }
 
@@ -180,6 +196,14 @@ pub fn show_status(context: &SessionContext, session: bool) -> Vec<(String, Stri
         ("Innodb_rows_updated", rows.updated),
     ];
     own.extend(row_counters.map(|(name, count)| (name.to_owned(), count.to_string())));
+    let PreparedStatementCounters { open, prepares, executions, closes } = &counters.prepared_statements;
+    let prepared = [
+        ("Com_stmt_close", closes),
+        ("Com_stmt_execute", executions),
+        ("Com_stmt_prepare", prepares),
+        ("Prepared_stmt_count", open),
+    ];
+    own.extend(prepared.map(|(name, count)| (name.to_owned(), count.load(Ordering::Relaxed).to_string())));
     if session {
         let connection = context.session.lock();
         if let Some((version, cipher)) = &connection.encryption {

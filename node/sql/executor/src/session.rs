@@ -253,8 +253,17 @@ impl Session {
         if !rest.trim().is_empty() {
             return Err(SqlError::syntax(rest.trim_start(), 1));
         }
+        let prepared = PreparedStatement::new(first, &self.context)?;
+        let (parameters, columns) = self.describe(first)?;
+        let handle = self.next_handle;
+        self.next_handle += 1;
+        self.prepared.insert(handle, Arc::new(prepared));
+        Ok(PreparedStatementInfo { handle, parameters, columns })
+    }
+    /// Returns the number of a statement's parameters, and its result columns.
+    fn describe(&mut self, sql: &str) -> SqlResult<(usize, Vec<ColumnMeta>)> {
         self.set_statement_time();
-        let plan = self.plan(first)?;
+        let plan = self.plan(sql)?;
         if !plan.translated.statement.is_preparable() {
             return Err(SqlError::not_preparable());
         }
@@ -267,11 +276,7 @@ impl Session {
             Statement::InjectFault(InjectedFault::Trace(_)) => trace::record_columns(),
             _ => Vec::new(),
         };
-        let handle = self.next_handle;
-        self.next_handle += 1;
-        let prepared = PreparedStatement::new(first, self.database());
-        self.prepared.insert(handle, Arc::new(prepared));
-        Ok(PreparedStatementInfo { handle, parameters: plan.translated.parameter_count, columns })
+        Ok((plan.translated.parameter_count, columns))
     }
     /// Returns all columns of a table, including invisible columns and the hidden columns of functional
     /// indexes.
@@ -283,11 +288,10 @@ impl Session {
         let own: Vec<&ColumnDef> =
             found.columns.iter().filter(|column| column.functional_index_expression().is_none()).collect();
         let names: Vec<String> = own.iter().map(|column| quoted(&column.name)).collect();
-        let prepared = self.prepare(&format!("SELECT {} FROM {}", names.join(","), quoted(table)))?;
-        self.close(prepared.handle);
+        let (_, columns) = self.describe(&format!("SELECT {} FROM {}", names.join(","), quoted(table)))?;
         let of_index = found.columns.iter().filter(|column| column.functional_index_expression().is_some());
         let hidden = of_index.map(|column| ColumnMeta::expression(column.name.clone(), column.ty.clone()));
-        Ok(prepared.columns.into_iter().chain(hidden).collect())
+        Ok(columns.into_iter().chain(hidden).collect())
     }
     /// Runs a prepared statement. Decimals, dates and times all arrive as [`Value::Text`], so `declared_types` has the
     /// type with which the client sent each value.
@@ -306,6 +310,7 @@ impl Session {
         let Some(prepared) = self.prepared.get(&handle).cloned() else {
             return Err(SqlError::unknown_statement(handle.to_string(), "mysqld_stmt_execute"));
         };
+        prepared.count_execution();
         self.with_default_database(&prepared.database, |session| {
             session.run(
                 &prepared.text,
@@ -321,7 +326,9 @@ impl Session {
     }
     /// Deallocates a prepared statement.
     pub fn close(&mut self, handle: u64) {
-        self.prepared.remove(&handle);
+        if let Some(prepared) = self.prepared.remove(&handle) {
+            prepared.count_close();
+        }
     }
     /// Sets the default database. Fails with 1049 if it does not exist.
     pub fn use_database(&mut self, name: &str) -> SqlResult<()> {

@@ -319,9 +319,13 @@ impl Handler for SqlHandler {
         let sql = client.map_or_else(|| decode_statement(sql), |charset| charset.decode(sql));
         let prepared = self.session.prepare(&sql).inspect_err(|error| self.stats.record_error(error.code));
         let prepared = prepared.map_err(to_mysql_error)?;
-        let too_many =
-            |_| MysqlError::new(ER_PS_MANY_PARAM, "Prepared statement contains too many placeholders");
-        let parameters = u16::try_from(prepared.parameters).map_err(too_many)?;
+        let Ok(parameters) = u16::try_from(prepared.parameters) else {
+            self.session.close(prepared.handle);
+            return Err(MysqlError::new(
+                ER_PS_MANY_PARAM,
+                "Prepared statement contains too many placeholders",
+            ));
+        };
         let statement = PreparedStatementHandle { handle: prepared.handle, columns: prepared.columns };
         self.statements.insert(id, statement);
         let collation = self.session.results_collation();

@@ -114,7 +114,7 @@ impl Session {
             Statement::Deallocate(name) => {
                 let known = self.named.remove(name);
                 self.context.session.lock().unreported.other = true;
-                known.ok_or_else(|| SqlError::unknown_statement(name, "DEALLOCATE PREPARE"))?;
+                known.ok_or_else(|| SqlError::unknown_statement(name, "DEALLOCATE PREPARE"))?.count_close();
             }
             Statement::Do(query) => {
                 self.query_scalar(query, values)?;
@@ -613,12 +613,12 @@ impl Session {
             return Err(SqlError::syntax(rest.trim_start(), 1));
         }
         self.named.remove(name);
+        let prepared = PreparedStatement::new(first, &self.context)?;
         let plan = self.plan(first)?;
         if !plan.translated.statement.is_preparable() {
             return Err(SqlError::not_preparable());
         }
         self.context.session.lock().add_warnings(&plan.translated.warnings);
-        let prepared = PreparedStatement::new(first, self.database());
         self.named.insert(name.to_owned(), Arc::new(prepared));
         self.context.session.lock().unreported.other = true;
         Ok(())
@@ -633,6 +633,7 @@ impl Session {
         let Some(prepared) = self.named.get(name).cloned() else {
             return Err(SqlError::unknown_statement(name, "EXECUTE"));
         };
+        prepared.count_execution();
         let parameters: Vec<Value> = {
             let session = self.context.session.lock();
             using.iter().map(|name| session.user_variable(name).cloned().unwrap_or(Value::Null)).collect()

@@ -1,18 +1,58 @@
-//! The state that a prepared statement keeps between its executions.
+//! The state that a prepared statement keeps between its executions, and the instance's limit on their number.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use node_error_codes::ER_MAX_PREPARED_STMT_COUNT_REACHED;
 use node_locks::Mutex;
+use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::parameters::{ParameterContext, ParameterType};
+use node_sql_types::error::{SqlError, SqlResult};
 
+/// Counts towards `max_prepared_stmt_count` until it is dropped, however its session ends.
 pub(super) struct PreparedStatement {
     pub(super) text: String,
     /// The default database in which the statement's names resolve.
     pub(super) database: Option<String>,
     pub(super) retained: RetainedTypes,
+    instance: Arc<InstanceState>,
 }
 
 impl PreparedStatement {
-    pub(super) fn new(text: &str, database: Option<String>) -> Self {
-        Self { text: text.to_owned(), database, retained: RetainedTypes::default() }
+    pub(super) fn new(text: &str, context: &SessionContext) -> SqlResult<Self> {
+        let (database, limit) = {
+            let session = context.session.lock();
+            (session.database.clone(), session.variables.get_int("max_prepared_stmt_count").unsigned_abs())
+        };
+        let counters = &context.instance.counters.prepared_statements;
+        counters.prepares.fetch_add(1, Ordering::Relaxed);
+        let one_more = |open| (open < limit).then_some(open + 1);
+        if counters.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
+            let text =
+                format!("Can't create more than max_prepared_stmt_count statements (current value: {limit})");
+            return Err(SqlError::new(ER_MAX_PREPARED_STMT_COUNT_REACHED, text));
+        }
+        Ok(Self {
+            text: text.to_owned(),
+            database,
+            retained: RetainedTypes::default(),
+            instance: context.instance.clone(),
+        })
+    }
+
+    pub(super) fn count_execution(&self) {
+        self.instance.counters.prepared_statements.executions.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a client's request to deallocate the statement.
+    pub(super) fn count_close(&self) {
+        self.instance.counters.prepared_statements.closes.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Drop for PreparedStatement {
+    fn drop(&mut self) {
+        self.instance.counters.prepared_statements.open.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -162,6 +162,19 @@ fn deprecated_features_raise_warnings() {
 }
 
 #[test]
+fn prepared_statements_are_counted() {
+    let mut client = TestServer::new().client();
+    client.run("PREPARE s FROM 'DO 1'; PREPARE t FROM 'DO 1'; EXECUTE s; EXECUTE s; DEALLOCATE PREPARE s");
+    client.execute("DO 1", &[]).expect("a valid statement");
+    assert_eq!(client.error("PREPARE u FROM 'SELECT missing'").0, 1054);
+    let names = "'Com_stmt_close', 'Com_stmt_execute', 'Com_stmt_prepare', 'Prepared_stmt_count'";
+    assert_eq!(
+        client.rows(&format!("SHOW GLOBAL STATUS WHERE Variable_name IN ({names})")),
+        "Com_stmt_close,2 Com_stmt_execute,3 Com_stmt_prepare,4 Prepared_stmt_count,1"
+    );
+}
+
+#[test]
 fn keyword_and_database_pattern_queries_work() {
     let server = TestServer::new();
     let mut client = server.client();
