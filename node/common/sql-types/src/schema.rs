@@ -88,6 +88,9 @@ pub struct ColumnDef {
     /// A virtual column that was added without a table rebuild, so that stored rows may lack it. It is in no index.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_computed_on_read: bool,
+    /// The 1 of `TINYINT(1) UNSIGNED`, which only result metadata shows. A width in `ty` would mean ZEROFILL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub display_width: Option<u32>,
 }
 
 /// Name prefix of the hidden column behind a functional index, `KEY ((expression))`. The rest of the name is
@@ -132,6 +135,7 @@ impl ColumnDef {
             explicit_collation: false,
             array_element: None,
             is_computed_on_read: false,
+            display_width: None,
         }
     }
     /// Creates a NOT NULL column without a default.

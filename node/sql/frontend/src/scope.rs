@@ -7,7 +7,7 @@ use node_sql_catalog::plan::sqlite_column_name;
 use node_sql_parser::ast::{Expr, Window};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnMeta, ColumnType, flags};
+use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, flags};
 use node_tables::definition::TableDef;
 
 use super::sql::{Sql, quote_identifier, sql};
@@ -55,6 +55,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) length: Option<u32>,
     /// For a view column that maps directly to a table column: the protocol flags of that column.
     pub(crate) origin_flags: Option<u16>,
+    /// If this column of a derived table passes on a TINYINT(1) column, the flags of that column.
+    pub(crate) boolean_flags: Option<u16>,
     /// The index of the column's base table in `bases`, and its ordinal in that table.
     pub(crate) base: Option<(usize, usize)>,
     /// For a computed column of a view that is changed: the `base` of each column that it reads.
@@ -76,6 +78,7 @@ impl ScopeColumn {
             stored_type: None,
             length: None,
             origin_flags: None,
+            boolean_flags: None,
             base: None,
             operands: Vec::new(),
         }
@@ -198,6 +201,12 @@ impl ScopeTable {
             return;
         }
         meta.table.clone_from(&self.alias);
+        if let Some(own) = column.boolean_flags {
+            // Only a merged table has the keys of its source.
+            let dropped = if self.uses_declared_names { 0 } else { KEY_FLAGS };
+            meta.flags = own & !(dropped | flags::NOT_NULL) | meta.flags & flags::NOT_NULL;
+            (meta.ty, meta.stored_type, meta.length) = (column.ty.clone(), None, Some(1));
+        }
         if let (Some((database, view)), Some(own)) = (&self.source, column.origin_flags) {
             (meta.database, meta.org_table, meta.org_name) =
                 (database.clone(), view.clone(), column.name.clone());
@@ -218,6 +227,7 @@ impl ScopeTable {
             org_table: table.name.clone(),
             database: table.database.clone(),
             flags: table.column_flags(ordinal),
+            length: table.columns[ordinal].display_width,
             ..ColumnMeta::expression(column.name.clone(), result_type.unwrap_or(&column.ty).clone())
         }
     }
@@ -229,12 +239,24 @@ impl ScopeTable {
             is_unrounded: meta.is_unrounded,
             is_constant: meta.is_constant,
             stored_type: meta.stored_type.clone(),
+            boolean_flags: is_boolean_column(meta).then_some(meta.flags),
             // Keep the length only for an INT column. For other types, it follows from the column type.
             length: meta.length.filter(|_| meta.stored_type == Some(ColumnType::INT)),
             ..ScopeColumn::new(&meta.name, meta.ty.clone(), sql!("{}.c{}", sql, n), ColumnOrigin::Derived)
         });
         Self { alias: alias.to_owned(), sql: sql.to_owned(), columns: columns.collect(), ..Self::default() }
     }
+}
+
+const KEY_FLAGS: u16 =
+    flags::PRI_KEY | flags::UNIQUE_KEY | flags::MULTIPLE_KEY | flags::PART_KEY | flags::AUTO_INCREMENT;
+
+/// Returns whether a result is a TINYINT(1) column, which clients treat as a boolean. A computed number has the BINARY
+/// flag.
+pub(crate) fn is_boolean_column(meta: &ColumnMeta) -> bool {
+    matches!(meta.ty, ColumnType::Int { kind: IntKind::Tiny, .. })
+        && meta.flags & flags::BINARY == 0
+        && meta.length.unwrap_or_else(|| meta.ty.protocol_length()) == 1
 }
 
 /// Whether, and with what priority, select-list aliases are used in name resolution.

@@ -18,6 +18,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags};
 use node_tables::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
 
 use crate::binder::Binder;
+use crate::scope::is_boolean_column;
 
 /// Renames the result columns of a derived table or common table expression according to its column list.
 /// Without a list, checks that the result column names are unique.
@@ -295,7 +296,8 @@ impl Binder<'_> {
             other => other.clone(),
         };
         let nullable = meta.flags & flags::NOT_NULL == 0;
-        let column = ColumnDef { nullable, ..ColumnDef::new(meta.name.clone(), ty) };
+        let display_width = (is_boolean_column(meta) && ty.protocol_length() != 1).then_some(1);
+        let column = ColumnDef { nullable, display_width, ..ColumnDef::new(meta.name.clone(), ty) };
         let table = match meta.org_table.as_str() {
             "" => None,
             table => self.ctx.catalog.table(&meta.database, table)?,
@@ -322,7 +324,9 @@ impl Binder<'_> {
         let is_date_type =
             matches!(column.ty, ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_));
         let zeros = !self.ctx.session.variables.is_strict() && self.zero_dates().zero_date;
-        let none = column.ty.is_lob() || is_date_type && !zeros;
+        let none = meta.flags & flags::NO_DEFAULT_VALUE != 0 && is_boolean_column(meta)
+            || column.ty.is_lob()
+            || is_date_type && !zeros;
         let default = match &column.ty {
             _ if none => None,
             ColumnType::Year => Some(ColumnDefault::Literal("0000".to_owned())),

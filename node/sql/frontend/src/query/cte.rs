@@ -11,7 +11,7 @@ use node_sql_parser::ast::{
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
 use node_sql_types::schema::ColumnDef;
-use node_sql_types::types::{ColumnMeta, ColumnType, flags};
+use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, flags};
 
 use super::select::{
     BoundQuery, ColumnDependencies, RecursiveMember, SelectContext, SelectOptions, as_simple_select,
@@ -22,6 +22,7 @@ use crate::dml::assignment::column_argument;
 use crate::expression::aggregates::has_aggregate_or_window;
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class};
 use crate::expression::typed_expr::TypedExpr;
+use crate::scope::is_boolean_column;
 use crate::sql::{Sql, quote_text, sql};
 
 impl Binder<'_> {
@@ -122,6 +123,12 @@ impl Binder<'_> {
         for column in &mut columns {
             column.flags &= !flags::NOT_NULL;
             column.is_constant = false;
+            // As in any UNION, a TINYINT(1) column loses its display width.
+            if is_boolean_column(column) {
+                let ty =
+                    ColumnType::Int { kind: IntKind::Tiny, unsigned: column.ty.is_unsigned(), width: None };
+                *column = ColumnMeta::expression(column.name.clone(), ty);
+            }
         }
         let (sql, depends) = (alias.to_owned(), ColumnDependencies::new());
         self.ctes.push(BoundCte {

@@ -13,7 +13,7 @@ use node_sql_types::schema::{
     TableName,
 };
 use node_sql_types::spatial_reference::SpatialReferenceSystem;
-use node_sql_types::types::{ColumnType, format_double};
+use node_sql_types::types::{ColumnType, IntKind, format_double};
 
 use super::Parser;
 use super::replica_text::{Rewrite, SAFE_FUNCTION};
@@ -474,8 +474,13 @@ impl Parser<'_> {
         let name = self.parse_identifier()?;
         let serial = self.is_word("SERIAL");
         self.current_column.clone_from(&name);
+        let has_width_1 =
+            self.is_op_at(1, "(") && matches!(self.peek_ahead(2), TokenKind::Int(width) if width == "1");
         let (ty, collation) = self.parse_column_type()?;
-        let column = ColumnDef { default: None, auto_increment: serial, ..ColumnDef::new(name, ty) };
+        let is_unsigned_tinyint = ty == ColumnType::Int { kind: IntKind::Tiny, unsigned: true, width: None };
+        let display_width = (has_width_1 && is_unsigned_tinyint).then_some(1);
+        let column =
+            ColumnDef { default: None, auto_increment: serial, display_width, ..ColumnDef::new(name, ty) };
         let mut spec = ColumnSpec {
             column,
             collation,

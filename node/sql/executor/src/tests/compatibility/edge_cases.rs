@@ -1,5 +1,7 @@
 //! Uncommon statements, with the results of MySQL 8.0.33.
 
+use node_sql_types::types::ColumnMeta;
+
 use crate::tests::{TestClient, TestServer};
 
 fn assert_results(client: &mut TestClient, all: &[(&str, &str)]) {
@@ -100,6 +102,42 @@ fn dropping_all_locked_tables_unlocks() {
     assert!(client.rows("SHOW CREATE TABLE reals").contains("`r` float DEFAULT NULL"));
     client.run("SET sql_mode = 'HIGH_NOT_PRECEDENCE'");
     assert_eq!(client.rows("SELECT NOT 1 BETWEEN 2 AND 3, NOT 5 = 0"), "0,1");
+}
+
+/// The lengths and flags are those of MySQL 8.0.33.
+#[test]
+fn tinyint_1_keeps_its_metadata() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (b BOOL, u TINYINT(1) UNSIGNED NOT NULL); CREATE VIEW v AS SELECT * FROM t");
+    client.run(
+        "CREATE VIEW l AS SELECT d.* FROM t, LATERAL (SELECT t.b, t.u) d; CREATE TABLE c SELECT * FROM l",
+    );
+    client.run("CREATE VIEW m AS SELECT DISTINCT * FROM v");
+    let metadata = |columns: &[ColumnMeta]| -> Vec<_> {
+        columns.iter().map(|it| (it.length.unwrap_or_else(|| it.ty.protocol_length()), it.flags)).collect()
+    };
+    for query in [
+        "SELECT * FROM t",
+        "SELECT * FROM v",
+        "SELECT b, u FROM l",
+        "SELECT * FROM m",
+        "SELECT * FROM c",
+        "SELECT * FROM (SELECT * FROM v LIMIT 1) d",
+        "WITH d AS (SELECT * FROM t) SELECT b, u FROM d",
+        "SELECT d.b, d.u FROM t, LATERAL (SELECT * FROM v WHERE v.b = t.b LIMIT 1) d",
+    ] {
+        let prepared = client.0.prepare(query).expect("a valid query");
+        for columns in [client.run(query).columns, prepared.columns] {
+            assert_eq!(metadata(&columns), [(1, 0), (1, 4129)], "{query}");
+        }
+    }
+    assert_eq!(client.rows("SHOW COLUMNS FROM l"), "b,tinyint(1),YES,,NULL, u,tinyint unsigned,NO,,NULL,");
+    for union in [
+        "TABLE t UNION TABLE t",
+        "WITH RECURSIVE d AS (SELECT * FROM t UNION SELECT * FROM d) SELECT * FROM d",
+    ] {
+        assert_eq!(metadata(&client.run(union).columns).iter().map(|it| it.0).collect::<Vec<_>>(), [4, 3]);
+    }
 }
 
 #[test]
