@@ -1,7 +1,9 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
 use node_error_codes::{ER_CHECK_CONSTRAINT_NOT_FOUND, ER_DUP_INDEX};
-use node_schema_change::{CatalogSession, ChangePlan, ChangeSteps, TableChange, check_not_changing};
+use node_schema_change::{
+    CatalogSession, ChangePlan, ChangeSteps, RowBatches, TableChange, check_not_changing,
+};
 use node_sql_catalog::schema::fulltext_search::tokenizer_options;
 use node_sql_catalog::schema::indexes::{check_key_lengths, longest_prefix};
 use node_sql_catalog::schema::stored_statistics::StoredStatistics;
@@ -243,6 +245,9 @@ impl DdlExecutor<'_> {
         // A copy validates the values of virtual columns.
         let needs_rebuild = needs_rebuild || copied && draft.computes_columns_on_read();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
+        let reports_rows = copied || table.temporary.is_some() || actions.iter().any(always_copies);
+        // Count before the change, so that the statement cannot fail after it has taken effect.
+        let counted = if reports_rows && !needs_rebuild { Some(self.count_rows(&table)?) } else { None };
         let steps = AlterSteps::new(self, std::slice::from_ref(name), &request);
         let copying = needs_rebuild.then_some(zeros);
         let rows =
@@ -251,7 +256,15 @@ impl DdlExecutor<'_> {
             self.warn_duplicate_indexes(&table.indexes, &draft);
         }
         // Like MySQL, report affected rows only for the COPY algorithm.
-        Ok(if copied { rows } else { 0 })
+        Ok(if reports_rows { counted.unwrap_or(rows) } else { 0 })
+    }
+
+    fn count_rows(&mut self, table: &TableDef) -> SqlResult<u64> {
+        let (mut position, mut count) = (RowBatches::of_table(table.id), 0);
+        while let Some(rows) = self.catalog_session().read_batch(&mut position)? {
+            count += rows.len() as u64;
+        }
+        Ok(count)
     }
 
     /// Rebuilds tables in this release's storage format, all or none of them.
@@ -491,6 +504,15 @@ impl DdlExecutor<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether MySQL copies the table for an action that changes no column or index.
+fn always_copies(action: &AlterAction) -> bool {
+    matches!(
+        action,
+        AlterAction::OrderBy(_)
+            | AlterAction::Partitions(PartitionChange::Repartition(_) | PartitionChange::Remove)
+    )
 }
 
 fn is_empty(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<bool> {

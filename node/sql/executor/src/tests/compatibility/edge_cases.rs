@@ -147,16 +147,35 @@ fn alter_table_reports_copied_rows() {
     client.run("CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE w (a INT, b VARCHAR(60), c INT)");
     client.run("INSERT INTO w VALUES (1, 'a', NULL), (2, 'b', NULL)");
     for (change, rows) in [
-        ("MODIFY a BIGINT", 0),
+        ("MODIFY a BIGINT", 2),
         ("MODIFY a CHAR(9)", 2),
-        ("MODIFY b VARCHAR(64)", 0),
-        ("ADD FOREIGN KEY (c) REFERENCES p (id)", 0),
+        ("MODIFY b VARCHAR(64)", 2),
+        ("MODIFY b VARCHAR(70)", 0),
+        ("ADD FOREIGN KEY (c) REFERENCES p (id)", 2),
         ("ADD d INT", 0),
+        ("ADD e INT, ALGORITHM = COPY", 2),
     ] {
         assert_eq!(client.affected(&format!("ALTER TABLE w {change}")), rows, "{change}");
     }
     assert_eq!(client.error("ALTER TABLE w MODIFY a INT, ALGORITHM = INPLACE").0, 1846);
+    client.run("CREATE TABLE h SELECT 1 AS n; CREATE TEMPORARY TABLE t SELECT 1 AS n");
+    for change in ["h PARTITION BY HASH (n)", "h REMOVE PARTITIONING", "h ORDER BY n", "t ADD m INT"] {
+        assert_eq!(client.affected(&format!("ALTER TABLE {change}")), 1, "{change}");
+    }
     assert_eq!(client.run("ALTER TABLE w RENAME v").done[0].info, "");
+}
+
+#[test]
+fn prepared_statements_are_counted() {
+    let mut client = TestServer::new().client();
+    client.run("PREPARE s FROM 'DO 1'; PREPARE t FROM 'DO 1'; EXECUTE s; EXECUTE s; DEALLOCATE PREPARE s");
+    client.execute("DO 1", &[]).expect("a valid statement");
+    assert_eq!(client.error("PREPARE u FROM 'SELECT missing'").0, 1054);
+    let names = "'Com_stmt_close', 'Com_stmt_execute', 'Com_stmt_prepare', 'Prepared_stmt_count'";
+    assert_eq!(
+        client.rows(&format!("SHOW GLOBAL STATUS WHERE Variable_name IN ({names})")),
+        "Com_stmt_close,2 Com_stmt_execute,3 Com_stmt_prepare,4 Prepared_stmt_count,1"
+    );
 }
 
 #[test]
@@ -197,19 +216,6 @@ fn deprecated_features_raise_warnings() {
     ] {
         assert_eq!(client.run(sql).done[0].warnings, warnings, "{sql}");
     }
-}
-
-#[test]
-fn prepared_statements_are_counted() {
-    let mut client = TestServer::new().client();
-    client.run("PREPARE s FROM 'DO 1'; PREPARE t FROM 'DO 1'; EXECUTE s; EXECUTE s; DEALLOCATE PREPARE s");
-    client.execute("DO 1", &[]).expect("a valid statement");
-    assert_eq!(client.error("PREPARE u FROM 'SELECT missing'").0, 1054);
-    let names = "'Com_stmt_close', 'Com_stmt_execute', 'Com_stmt_prepare', 'Prepared_stmt_count'";
-    assert_eq!(
-        client.rows(&format!("SHOW GLOBAL STATUS WHERE Variable_name IN ({names})")),
-        "Com_stmt_close,2 Com_stmt_execute,3 Com_stmt_prepare,4 Prepared_stmt_count,1"
-    );
 }
 
 #[test]
