@@ -10,7 +10,7 @@ use std::time::Duration;
 use mysql::Conn;
 use node_api::MYSQL_PORT;
 use node_api::replication::{SourceConnection, SourceTls};
-use node_mysql_client::{CONNECT_TIMEOUT, ConnectionBuilder, TlsPolicy};
+use node_mysql_client::{CONNECT_TIMEOUT, ConnectionBuilder, INIT_SQL_TASK, TlsPolicy};
 use node_setup::sql::{SqlError, execute};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -103,6 +103,11 @@ impl Connector {
     /// Opens a session with the server's default SQL mode. This call blocks.
     pub(crate) fn connect_for_script(&self) -> Result<Conn, SqlError> {
         Ok(self.builder("setup").init_statements(&[SESSION_SETTINGS]).connect()?)
+    }
+
+    /// Opens such a session for a user's statements.
+    pub(super) fn connect_for_init_sql(&self) -> Result<Conn, SqlError> {
+        Ok(self.builder(INIT_SQL_TASK).init_statements(&[SESSION_SETTINGS]).connect()?)
     }
 
     /// Opens a session for statements that the operator writes, whose quoting depends on the SQL mode.

@@ -301,7 +301,7 @@ impl Pass<'_> {
         let result = tokio::task::spawn_blocking(move || {
             // The operator's own session would time out during a long script.
             *session.lock() = None;
-            let mut connection = connector.connect_for_script()?;
+            let mut connection = connector.connect_for_init_sql()?;
             if may_be_undone {
                 init_sql::hold_if_undone(&mut connection, &loaded)?;
             }

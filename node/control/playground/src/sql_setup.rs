@@ -9,7 +9,7 @@ use crds::setup::{KeyReference, SetupSpec};
 use crds::validate::SpecError;
 use mysql::Conn;
 use node_api::replication::{ReplicationCommand, ReplicationSource};
-use node_mysql_client::{ConnectionBuilder, TlsPolicy};
+use node_mysql_client::{ConnectionBuilder, INIT_SQL_TASK, TlsPolicy};
 use node_setup::init_sql::{self, LoadedScript, ScriptError, script_source};
 use node_setup::sql::{SqlError, execute};
 use node_setup::users::{self, Password, UserError};
@@ -59,11 +59,15 @@ pub(crate) struct SqlSetup {
 
 /// Opens a session that no fault rule matches.
 pub(crate) fn connect(address: SocketAddr, login: &Credentials) -> Result<Conn, SqlError> {
+    connect_for_task(address, login, "setup")
+}
+
+fn connect_for_task(address: SocketAddr, login: &Credentials, task: &str) -> Result<Conn, SqlError> {
     let builder = ConnectionBuilder::tcp(&address.ip().to_string(), address.port(), TlsPolicy::Required);
     let settings = ["SET NAMES utf8mb4, autocommit = 1, max_execution_time = 0"];
     Ok(builder
         .login(&login.user, &login.password)
-        .background_task("setup")
+        .background_task(task)
         .init_statements(&settings)
         .connect()?)
 }
@@ -165,7 +169,7 @@ impl SqlSetup {
         if !self.scripts.is_empty() {
             init_sql::completed_scripts(&mut session)?;
             for script in std::mem::take(&mut self.scripts) {
-                init_sql::run(connect(writer, login)?, &script, &login.database)
+                init_sql::run(connect_for_task(writer, login, INIT_SQL_TASK)?, &script, &login.database)
                     .map_err(|error| SetupError::Script(script.name.clone(), error))?;
                 self.completed_scripts.insert(script.name);
             }

@@ -337,6 +337,8 @@ pub struct SessionState {
     pub login: Option<AccountName>,
     /// The active roles, as returned by CURRENT_ROLE().
     pub roles: Vec<AccountName>,
+    /// Whether the statements are Borealis's own, such as the operator's, and not a user's.
+    pub is_management: bool,
     /// TLS version and cipher suite.
     pub encryption: Option<(String, String)>,
     /// The negotiated protocol compression algorithm.
@@ -424,6 +426,7 @@ impl SessionState {
             account: account.name,
             login: None,
             roles: account.default_roles,
+            is_management: !kind.runs_user_statements(),
             encryption: None,
             compression: None,
             database: None,

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_locks::{Mutex, RwLock};
+use node_sql_catalog::accounts::builtin::builtin_definer;
 use node_sql_catalog::accounts::{Accounts, EffectivePrivileges};
 use node_sql_catalog::catalog::{Catalog, ReferencingForeignKey, TableStats};
 use node_sql_catalog::context::{InstanceState, SessionContext};
@@ -97,6 +98,7 @@ impl SchemaCache {
             local_store: None,
             account: self.instance.administrator.current().name.clone(),
             roles: Vec::new(),
+            is_management: true,
             cluster_row_locks: false,
         }
     }
@@ -113,6 +115,7 @@ impl SchemaCache {
             local_store: session.local_store.clone(),
             account: session.account.clone(),
             roles: session.roles.clone(),
+            is_management: session.is_management,
             cluster_row_locks: context.instance.variables.has_cluster_row_locks(),
         }
     }
@@ -159,6 +162,7 @@ pub(crate) struct SchemaView {
     /// The session's account and active roles.
     account: AccountName,
     roles: Vec<AccountName>,
+    is_management: bool,
     /// Whether lock listings include the transactions of other instances.
     cluster_row_locks: bool,
 }
@@ -532,10 +536,17 @@ impl Catalog for SchemaView {
         if *who == AccountName::default() {
             return Ok(Arc::new(EffectivePrivileges::all()));
         }
+        let is_limited = !self.is_management
+            && self.cache.instance.variables.get("borealis_allow_set_global")? == Value::Int(0)
+            && *who != builtin_definer();
+        let limit = |rights: Arc<EffectivePrivileges>| match is_limited {
+            true => Arc::new(rights.limited_as_on_aurora()),
+            false => rights,
+        };
         let version = self.cache.refresh();
         let key = (who.clone(), roles.to_vec());
         if let Some(rights) = self.cache.cached.read().privileges.get(&key) {
-            return Ok(rights.clone());
+            return Ok(limit(rights.clone()));
         }
         let administrator = self.cache.instance.administrator.current();
         let rights = Arc::new(self.accounts()?.effective_privileges(who, roles));
@@ -544,7 +555,7 @@ impl Catalog for SchemaView {
                 cached.privileges.insert(key, rights.clone());
             }
         });
-        Ok(rights)
+        Ok(limit(rights))
     }
 
     fn routine_definition(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Routine>> {

@@ -402,7 +402,10 @@ impl Session {
     }
     /// Stores the client's connection attributes.
     pub fn set_attributes(&mut self, attributes: Vec<(String, String)>) {
-        self.faults.is_client &= attributes.iter().all(|(name, _)| name != "borealis_internal");
+        if let Some((_, task)) = attributes.iter().find(|(name, _)| name == "borealis_internal") {
+            self.faults.is_client = false;
+            self.context.session.lock().is_management = task != node_mysql_client::INIT_SQL_TASK;
+        }
         if let Some(thread) = &self.thread {
             *thread.attributes.lock() = attributes;
         }

@@ -15,6 +15,8 @@ use mysql::{Conn, OptsBuilder, SslOpts};
 
 /// The timeout for establishing a TCP connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The background task that runs users' init SQL. Unlike the others, it is limited by `auroraDefaults`.
+pub const INIT_SQL_TASK: &str = "init-sql";
 /// The largest packet of the MySQL protocol. The server enforces its own limit.
 const PACKET_BYTES_MAX: usize = 1 << 30;
 

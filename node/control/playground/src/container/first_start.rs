@@ -83,6 +83,7 @@ impl ContainerInitializer {
         let Some(report) = self.wait_until_ready(&pending_endpoints)? else { return Ok(None) };
         let login = ConnectionBuilder::unix_socket(&self.socket.path)
             .login(INTERNAL_USER, &self.password)
+            .background_task("first-start")
             // The server's options must not change the meaning of the statements that follow.
             .init_statements(&["SET NAMES utf8mb4", "SET sql_mode = '', autocommit = 1"]);
         let mut session = login.connect().map_err(statement_error("connect"))?;

@@ -1,6 +1,8 @@
 //! MySQL's system accounts and Aurora's roles. They exist without a catalog row, so every volume has them. An
 //! account with the same name in the catalog takes precedence.
 
+use std::sync::LazyLock;
+
 use node_sql_parser::credentials::Credential;
 use node_sql_parser::credentials::sha_crypt::SaltedHash;
 use node_sql_types::accounts::{AccountName, Grant, GrantLevel, Privileges};
@@ -40,12 +42,23 @@ fn aurora_role(name: &str) -> Account {
     let mut role =
         Account { name: AccountName::new(name, "%"), locked: true, expired: true, ..Account::default() };
     if name == SUPERUSER_ROLE {
-        for privilege in SUPERUSER_PRIVILEGES.split(',') {
-            let privilege = Privileges::by_name(privilege).expect("the list has only known privileges");
-            role.grant(&GrantLevel::Server, privilege);
-        }
+        role.grant(&GrantLevel::Server, master_user_privileges());
     }
     role
+}
+
+/// Returns the global privileges of Aurora's master user.
+pub(super) fn master_user_privileges() -> Privileges {
+    static ALL: LazyLock<Privileges> = LazyLock::new(|| {
+        let by_name = |name| Privileges::by_name(name).expect("the list has only known privileges");
+        SUPERUSER_PRIVILEGES.split(',').map(by_name).fold(Privileges::NONE, Privileges::union)
+    });
+    *ALL
+}
+
+/// Returns the definer of the built-in procedures that need more privileges than their callers.
+pub fn builtin_definer() -> AccountName {
+    AccountName::new("mysql.session", "localhost")
 }
 
 /// Returns the accounts that MySQL creates for internal use. They are the definers of system views, and

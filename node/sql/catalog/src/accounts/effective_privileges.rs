@@ -8,6 +8,7 @@ use node_sql_types::schema::programs::Routine;
 use node_tables::definition::TableDef;
 
 use crate::accounts::Account;
+use crate::accounts::builtin::master_user_privileges;
 
 type QualifiedName = (String, String);
 
@@ -15,6 +16,8 @@ type QualifiedName = (String, String);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EffectivePrivileges {
     server: Privileges,
+    /// The global privileges that [`Self::limited_as_on_aurora`] has removed.
+    withheld: Privileges,
     databases: Vec<(String, Privileges)>,
     tables: HashMap<QualifiedName, Privileges>,
     columns: HashMap<QualifiedName, Vec<(String, Privileges)>>,
@@ -34,6 +37,16 @@ impl EffectivePrivileges {
     /// Returns whether all global privileges are granted, so that no checks are needed.
     pub fn is_superuser(&self) -> bool {
         self.server.contains(Privileges::ALL.union(Privileges::GRANT))
+    }
+    /// Removes the global privileges that no user can have on Aurora. SYSTEM_USER stays, because the administrator
+    /// needs it to manage its own account and objects.
+    pub fn limited_as_on_aurora(&self) -> EffectivePrivileges {
+        let withheld =
+            self.server.without(master_user_privileges().upgraded().union(Privileges::SYSTEM_USER));
+        EffectivePrivileges { server: self.server.without(withheld), withheld, ..self.clone() }
+    }
+    pub fn withheld(&self) -> Privileges {
+        self.withheld
     }
     /// Adds the grants of an account or role.
     pub(crate) fn add_account(&mut self, account: &Account) {

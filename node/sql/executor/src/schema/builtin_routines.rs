@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, LazyLock};
 
+use node_sql_catalog::accounts::builtin::builtin_definer;
 use node_sql_catalog::schema::stored_program::CompiledRoutine;
 use node_sql_frontend::compile_routine;
 use node_sql_parser::parse_routine;
-use node_sql_types::accounts::AccountName;
 use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::schema::programs::Routine;
 
@@ -48,8 +48,7 @@ static ALL: LazyLock<Vec<Arc<CompiledRoutine>>> = LazyLock::new(|| {
             routine.characteristics.push_str("\n    SQL SECURITY INVOKER");
         }
         compile_routine(routine, EngineVersion::V8_0).map(|mut compiled| {
-            compiled.program.definer =
-                compiled.program.definer.map(|_| AccountName::new("mysql.session", "localhost"));
+            compiled.program.definer = compiled.program.definer.map(|_| builtin_definer());
             compiled
         })
     };

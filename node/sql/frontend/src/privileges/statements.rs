@@ -187,6 +187,8 @@ impl Binder<'_> {
                 | Transaction::Release(_),
             ) => Ok(()),
             Statement::Unsupported(feature) => Err(SqlError::unsupported(*feature)),
+            // Aurora's master user can inject faults too.
+            Statement::InjectFault(_) if principal()?.privileges.withheld().intersects(SET_GLOBAL) => Ok(()),
             Statement::InjectFault(_) => principal()?.require_global(SET_GLOBAL),
             Statement::Flush { required_privileges: required_sets, .. } => {
                 required_sets.iter().try_for_each(|any| principal()?.require_global(*any))

@@ -132,6 +132,33 @@ fn unsupported_aurora_syntax_fails_with_1235_when_it_runs() {
 }
 
 #[test]
+fn aurora_defaults_limit_users_to_the_privileges_of_the_master_user() {
+    let server = TestServer::new().with_parameters(&[("borealis_allow_set_global", "OFF")]);
+    let client_of = |task: &str| {
+        let mut client = server.client();
+        client.0.set_attributes(vec![("borealis_internal".to_owned(), task.to_owned())]);
+        client
+    };
+    client_of("setup")
+        .run("CREATE USER app, other; GRANT ALL ON *.* TO other WITH GRANT OPTION; SET sql_log_bin = 0");
+    for mut client in [server.client(), login(&server, "other"), client_of(node_mysql_client::INIT_SQL_TASK)]
+    {
+        for (sql, code) in [
+            ("SET sql_log_bin = 0", 1227),
+            ("LOCK INSTANCE FOR BACKUP", 1227),
+            ("GRANT ALL ON *.* TO app", 1045),
+        ] {
+            assert_eq!(client.error(sql).0, code, "{sql}");
+        }
+        client
+            .run("GRANT ALL ON test.* TO app; GRANT rds_superuser_role TO app; ALTER SYSTEM END SIMULATION");
+        client.run("CREATE DEFINER = root VIEW test.v AS SELECT 1; DROP VIEW test.v");
+        client.run("CALL mysql.rds_set_configuration('binlog retention hours', 24)");
+    }
+    assert_eq!(login(&server, "app").error("ALTER SYSTEM END SIMULATION").0, 1227);
+}
+
+#[test]
 fn stored_functions_follow_the_rules_for_system_variables() {
     let mut client = TestServer::new().with_parameters(&[("borealis_allow_set_global", "OFF")]).client();
     for (assignment, code) in
