@@ -262,6 +262,40 @@ fn permanent_step_down_cancels_an_acquisition_in_progress() {
     assert!(volume.has_stepped_down() && volume.machine.writer_slot().is_none());
 }
 
+/// Reports that another process with the same ordinal holds epoch 2 of the writer slot.
+fn report_namesake(volume: &mut InstanceHarness, connected: bool) {
+    let other = Incarnation(6);
+    let holder =
+        WriterSlotInfo { writer_slot: WriterSlot(0), epoch: Epoch(2), incarnation: other, active: true };
+    let namesake = crate::wire::InstanceInfo { connected, ..instance(0, 1, other) };
+    for node in ALL {
+        let instances = vec![instance(0, 1, Incarnation(5)), namesake.clone()];
+        volume.deliver(InstanceEvent::NodeReply(
+            node,
+            Reply::Topology { writer_slots: vec![holder], instances },
+        ));
+    }
+}
+
+#[test]
+fn replaced_writer_leaves_its_slot_to_its_replacement_while_that_runs() {
+    let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);
+    report_namesake(&mut volume, true);
+    volume.advance_time(1_000);
+    assert_eq!(volume.machine.writer_slot(), None);
+    report_namesake(&mut volume, false);
+    volume.advance_time(100);
+    assert_eq!(volume.machine.writer_slot().map(|stream| stream.epoch), Some(Epoch(3)));
+}
+
+#[test]
+fn new_writer_takes_its_slot_from_a_running_predecessor() {
+    let mut volume = InstanceHarness::new(ClusterMode::MultiMaster);
+    report_namesake(&mut volume, true);
+    volume.advance_time(100);
+    assert_eq!(volume.machine.writer_slot().map(|stream| stream.epoch), Some(Epoch(3)));
+}
+
 #[test]
 fn commit_blocked_by_undecided_transactions_is_retried() {
     let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);

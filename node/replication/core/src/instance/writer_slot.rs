@@ -60,6 +60,8 @@ pub(super) struct WriterState {
     /// Minimum and maximum time without a writer after a loss, to simulate Aurora's failover time.
     pub(super) failover_delay: (Millis, Millis),
     pub(super) takeover: Option<Takeover>,
+    /// Whether this process has ever acquired the writer slot.
+    has_held: bool,
     /// Set after a permanent step-down.
     retired: bool,
 }
@@ -148,6 +150,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 }
                 epoch
             }
+            ClusterMode::MultiMaster if self.is_replaced() => return,
             ClusterMode::MultiMaster => {
                 Epoch(self.election.holder(writer_slot).map_or(0, |holder| holder.epoch.0) + 1)
             }
@@ -168,6 +171,17 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         // Send a heartbeat now, so that the nodes learn the new role before the writer slot is opened.
         self.links.expedite_heartbeat();
         self.send_heartbeat_if_due(out);
+    }
+
+    /// Returns whether another running process with the same ordinal has taken the writer slot from this one, as
+    /// the replacement of a pod on a partitioned node does. If this process took the slot back, the two would keep
+    /// fencing each other.
+    fn is_replaced(&self) -> bool {
+        self.writer_state.has_held
+            && self.election.holder(self.own_writer_slot()).is_some_and(|holder| {
+                holder.incarnation != self.config.incarnation
+                    && !self.election.is_unreachable(holder.incarnation)
+            })
     }
 
     /// Returns whether the simulated failover delay is still running. All candidates compute the same delay,
@@ -207,6 +221,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         );
         self.links.on_writer_slot_acquired(stream.epoch);
         self.writer_state.phase = WriterSlotPhase::Opening(stream);
+        self.writer_state.has_held = true;
     }
 
     /// Schedules a retry after another instance prevented the acquisition of the writer slot. The delay is
