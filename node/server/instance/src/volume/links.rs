@@ -49,6 +49,8 @@ enum StorageLinkError {
     DiskLost,
     #[error("the cluster's storage is not initialized yet")]
     VolumeNotFormed,
+    #[error("the storage node has another volume than before, as after a backtrack: restart this instance")]
+    OtherVolume,
     #[error("ALTER SYSTEM is simulating a failure of the storage node's disk")]
     SimulatedDiskFailure,
     #[error("stopping")]
@@ -81,12 +83,13 @@ pub(super) async fn maintain_link(
     let mut generation = 0;
     let mut pause = RETRY_MIN;
     let mut refusal: Option<String> = None;
+    let mut first_volume = None;
     loop {
         generation += 1;
         let attempt = async {
             let (sender, receiver) =
                 transport::connect(&config.address, config.certificates.as_deref()).await?;
-            run_connection(&config, generation, sender, receiver, &events).await
+            run_connection(&config, generation, &mut first_volume, sender, receiver, &events).await
         };
         let result = tokio::select! {
             () = stop.cancelled() => return,
@@ -119,10 +122,11 @@ pub(super) async fn maintain_link(
 }
 
 /// Performs the handshake and forwards replies until the connection ends. Returns an error if the node is
-/// currently unusable.
+/// currently unusable, or has left `first_volume`, for which the instance's cache and positions are valid.
 async fn run_connection(
     config: &StorageLinkConfig,
     generation: u64,
+    first_volume: &mut Option<u64>,
     sender: Sender<Request>,
     mut receiver: Receiver<Reply>,
     events: &mpsc::Sender<StorageLinkEvent>,
@@ -150,6 +154,9 @@ async fn run_connection(
         }
         if !welcomed {
             let (zone, volume_id) = check_handshake_reply(node, replies.first())?;
+            if *first_volume.get_or_insert(volume_id) != volume_id {
+                return Err(StorageLinkError::OtherVolume);
+            }
             replies.remove(0);
             welcomed = true;
             debug!(node = node.0, "storage node connected");
@@ -232,7 +239,11 @@ mod tests {
     }
 
     fn send_welcome(server: &transport::IncomingConnection) {
-        let (id, membership) = (StorageId(0), Membership::Member(1));
+        send_welcome_to_volume(server, 1);
+    }
+
+    fn send_welcome_to_volume(server: &transport::IncomingConnection, volume_id: u64) {
+        let (id, membership) = (StorageId(0), Membership::Member(volume_id));
         let check_handshake_reply =
             Reply::Welcome { id, incarnation: Incarnation(2), membership, zone: String::new() };
         server.sender.send(&check_handshake_reply).expect("open");
@@ -257,6 +268,26 @@ mod tests {
             assert!(
                 matches!(down, Ok(Some(StorageLinkEvent::Down { generation, .. })) if generation == expected)
             );
+        }
+        stop.cancel();
+        link.await.expect("no panic");
+    }
+
+    /// An instance on a partitioned Kubernetes node can outlive a backtrack.
+    #[tokio::test]
+    async fn storage_node_is_not_used_with_another_volume() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has free ports");
+        let stop = CancellationToken::new();
+        let (config, mut accepted) = listening(listener, &stop);
+        let (events_in, mut events) = mpsc::channel(8);
+        let link = tokio::spawn(maintain_link(config, events_in, stop.clone()));
+        for volume_id in [1, 2, 1] {
+            send_welcome_to_volume(&accepted.recv().await.expect("the link connects"), volume_id);
+        }
+        for expected in [1, 3] {
+            let up = events.recv().await;
+            assert!(matches!(up, Some(StorageLinkEvent::Up { generation, .. }) if generation == expected));
+            assert!(matches!(events.recv().await, Some(StorageLinkEvent::Down { .. })));
         }
         stop.cancel();
         link.await.expect("no panic");
