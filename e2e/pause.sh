@@ -64,6 +64,11 @@ pause_ends_with_an_uninstall() {
     && wait_until 90 "nap is active" pause_stage_is Active && wait_until 120 "nap is paused" pause_stage_is Paused \
     && "$helm" uninstall borealis -n "$system" --wait && pause_returns nap-cluster 'SELECT id FROM kept' 7
 }
+pause_resumes_slowly() { # SERVICE
+  local began
+  began=$(now_ms)
+  pause_returns "$1" 'SELECT id, @@aurora_server_id FROM kept' "7 $1" && [ $(($(now_ms) - began)) -ge 10000 ]
+}
 pause_is_disabled() {
   is_direct() { [ -z "$(field nap .status.autoPause)$(k get endpointslice nap-0 --ignore-not-found -o name)" ]; }
   k patch auroracluster nap --type merge -p '{"spec":{"autoPause":null}}' && becomes_ready nap \
@@ -89,11 +94,11 @@ pause_single_master() {
   expect "the operator is installed again" install
 }
 pause_multi_master() {
-  expect "nap is Ready in multi-master mode" pause_create MultiMaster '' || return
+  expect "nap is Ready in multi-master mode" pause_create MultiMaster 'realism: {resumeSeconds: 10}' || return
   expect "nap: an open transaction prevents a pause" pause_spares_an_open_connection nap-0
   expect "nap: a connection during the pause succeeds" pause_connect_at Pausing nap-1
   expect "nap pauses, and is healthy without instances" pause_completes || return
-  expect "nap: an instance endpoint resumes it" pause_returns nap-1 'SELECT id, @@aurora_server_id FROM kept' '7 nap-1'
+  expect "nap: an instance endpoint resumes it in the simulated time" pause_resumes_slowly nap-1
   expect "nap pauses again" pause_completes
   expect "nap: disabling auto-pause resumes it" pause_is_disabled
 }

@@ -1,5 +1,6 @@
-//! `spec.realism`: optional simulation of Aurora behavior that applications must tolerate. Every setting is
-//! translated into server variables, so it works the same on every platform and can change at run time.
+//! `spec.realism`: optional simulation of Aurora behavior that applications must tolerate. A setting that the
+//! instances apply is translated into server variables, so it works the same on every platform and can change at run
+//! time. The operator and the playground apply the resume time themselves.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,8 +14,8 @@ use crate::cluster::ClusterMode;
 use crate::manifest::FieldShape;
 use crate::rules;
 
-/// Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit. Unset fields are not
-/// simulated.
+/// Simulates Amazon Aurora's DNS delay, replica lag, failover time, resume time and connection limit. Unset fields
+/// are not simulated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
@@ -42,6 +43,10 @@ pub struct RealismSpec {
     /// only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_failover_seconds: Option<i32>,
+    /// Minimum time for which connections wait while the cluster resumes from auto-pause, in seconds, from 0 to 60.
+    /// Defaults to 0, or to 15 with the Aurora preset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resume_seconds: Option<i32>,
     /// Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each
     /// instance. The instance class does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora
     /// preset.
@@ -76,6 +81,7 @@ const FIELDS: &[(&str, FieldShape)] = &[
     ("replicaLagMilliseconds", FieldShape::Any),
     ("minFailoverSeconds", FieldShape::Any),
     ("maxFailoverSeconds", FieldShape::Any),
+    ("resumeSeconds", FieldShape::Any),
     ("instanceClass", FieldShape::Any),
     ("auroraFailures", FieldShape::Any),
     ("auroraDefaults", FieldShape::Any),
@@ -102,6 +108,8 @@ struct EffectiveSetting {
 }
 
 const SECONDS_MAX: i32 = 600;
+/// Maximum simulated resume time. It must stay below the times for which connections and commands wait for a resume.
+const RESUME_SECONDS_MAX: i32 = 60;
 /// Maximum simulated replica lag. It must stay below the time for which a read waits for a replica to catch
 /// up; a replica with more lag would never become ready.
 const LAG_MILLISECONDS_MAX: i32 = 10_000;
@@ -115,6 +123,7 @@ impl RealismSpec {
             replica_lag_milliseconds: Some(20),
             min_failover_seconds: Some(6),
             max_failover_seconds: Some(16),
+            resume_seconds: Some(15),
             instance_class: Some("db.t4g.medium".to_owned()),
             aurora_failures: None,
             aurora_defaults: None,
@@ -197,7 +206,8 @@ impl RealismSpec {
         parameters: &BTreeMap<String, String>,
     ) -> String {
         let settings = realism.map(RealismSpec::effective_settings).unwrap_or_default();
-        if settings.is_empty() {
+        let resume = realism.and_then(RealismSpec::effective_resume_seconds);
+        if settings.is_empty() && resume.is_none() {
             return "off: no simulated endpoint delay, replica lag or failover delay".to_owned();
         }
         let (mut active, mut warnings) = (Vec::new(), String::new());
@@ -212,6 +222,7 @@ impl RealismSpec {
             }
         }
         active.dedup();
+        active.extend(resume.map(|seconds| format!("resumeSeconds={seconds}")));
         let active = if active.is_empty() { "none".to_owned() } else { active.join(" ") };
         format!("active settings: {active}{warnings}")
     }
@@ -226,6 +237,7 @@ impl RealismSpec {
             replica_lag_milliseconds,
             min_failover_seconds,
             max_failover_seconds,
+            resume_seconds,
             instance_class,
             aurora_failures: _,
             aurora_defaults: _,
@@ -244,6 +256,7 @@ impl RealismSpec {
         );
         let range = within(min_failover_seconds, SECONDS_MAX) && within(max_failover_seconds, SECONDS_MAX);
         require(range, &at("minFailoverSeconds"), rules::FAILOVER_SECONDS);
+        require(within(resume_seconds, RESUME_SECONDS_MAX), &at("resumeSeconds"), rules::RESUME_SECONDS);
         let class = instance_class.as_deref().is_none_or(|class| max_connections(class).is_some());
         require(class, &at("instanceClass"), rules::INSTANCE_CLASS);
         let single_master_values =
@@ -260,12 +273,26 @@ impl RealismSpec {
             .collect()
     }
 
-    /// Returns the settings that are set explicitly or by the preset.
-    fn effective_settings(&self) -> Vec<EffectiveSetting> {
-        let preset = match self.preset {
+    /// Returns the minimum time that a resume from auto-pause takes.
+    pub fn resume_delay(&self) -> Duration {
+        let seconds = self.effective_resume_seconds().and_then(|seconds| seconds.try_into().ok());
+        Duration::from_secs(seconds.unwrap_or(0))
+    }
+
+    fn effective_resume_seconds(&self) -> Option<i32> {
+        self.resume_seconds.or(self.preset_values().resume_seconds)
+    }
+
+    fn preset_values(&self) -> RealismSpec {
+        match self.preset {
             Some(Preset::Aurora) => RealismSpec::aurora_preset(),
             None => RealismSpec::default(),
-        };
+        }
+    }
+
+    /// Returns the settings with server variables that are set explicitly or by the preset.
+    fn effective_settings(&self) -> Vec<EffectiveSetting> {
+        let preset = self.preset_values();
         let (min, max) = match (self.min_failover_seconds, self.max_failover_seconds) {
             (None, None) => (preset.min_failover_seconds, preset.max_failover_seconds),
             // If only one of the minimum and maximum failover times is set, it is used for both.
@@ -403,12 +430,22 @@ mod tests {
         let delays = "active settings: staleEndpointSeconds=20 replicaLagMilliseconds=20 minFailoverSeconds=6 maxFailoverSeconds=16";
         assert_eq!(
             RealismSpec::describe(aurora.as_ref()),
-            format!("{delays} instanceClass=db.t4g.medium (max_connections is 90)")
+            format!("{delays} instanceClass=db.t4g.medium (max_connections is 90) resumeSeconds=15")
         );
         let parameters = [("max_connections".to_owned(), "200".to_owned())].into();
         let text = RealismSpec::describe_with_parameters(aurora.as_ref(), &parameters);
         let warning = "Warning: instanceClass=db.t4g.medium has no effect, because the parameter max_connections is set to 200.";
-        assert!(text.starts_with(&format!("{delays}\n{warning}")), "{text}");
+        assert!(text.starts_with(&format!("{delays} resumeSeconds=15\n{warning}")), "{text}");
+    }
+
+    #[test]
+    fn preset_sets_the_resume_time_unless_it_is_overridden() {
+        let seconds = |words: &str| {
+            let parsed = RealismSpec::parse_args(words.split(' ')).expect("valid").expect("not off");
+            parsed.resume_delay().as_secs()
+        };
+        let cases = ["aurora", "aurora resumeSeconds=0", "resumeSeconds=3", "auroraDefaults=true"];
+        assert_eq!(cases.map(seconds), [15, 0, 3, 0]);
     }
 
     #[test]

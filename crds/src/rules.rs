@@ -129,9 +129,10 @@ pub(crate) const STALE_ENDPOINT: &str = "realism.staleEndpointSeconds must be be
 pub(crate) const REPLICA_LAG: &str = "realism.replicaLagMilliseconds must be between 0 and 10000";
 pub(crate) const FAILOVER_SECONDS: &str =
     "realism.minFailoverSeconds and realism.maxFailoverSeconds must be between 0 and 600";
+pub(crate) const RESUME_SECONDS: &str = "realism.resumeSeconds must be between 0 and 60";
 pub(crate) const INSTANCE_CLASS: &str =
     "realism.instanceClass must be an Aurora MySQL instance class, such as db.t4g.medium or db.r6g.large";
-pub(crate) const REALISM_MODE: &str = "in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate";
+pub(crate) const REALISM_MODE: &str = "in MultiMaster mode realism supports only instanceClass, resumeSeconds and auroraDefaults, because there are no replicas or failovers to simulate";
 pub(crate) const IMAGE: &str =
     "image must be a container image reference without spaces, such as registry.example.com/borealis:dev";
 pub(crate) const BACKTRACK_WINDOW: &str =
@@ -315,6 +316,11 @@ pub const RULES: &[Rule] = &[
         at: &["spec", "realism", "replicaLagMilliseconds"],
         expression: "self >= 0 && self <= 10000",
         message: REPLICA_LAG,
+    },
+    Rule {
+        at: &["spec", "realism", "resumeSeconds"],
+        expression: "self >= 0 && self <= 60",
+        message: RESUME_SECONDS,
     },
     Rule {
         at: &["spec", "realism", "minFailoverSeconds"],

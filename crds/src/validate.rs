@@ -73,6 +73,8 @@ pub struct ValidatedCluster {
     pub hibernated: bool,
     /// How long the cluster must be idle before it pauses; `None` if auto-pause is disabled.
     pub auto_pause: Option<Duration>,
+    /// The minimum time that a resume from auto-pause takes.
+    pub resume_delay: Duration,
     /// Whether the API server should reject deletion of the resource.
     pub deletion_protection: bool,
     /// Whether the PersistentVolumeClaims are deleted with the resource.
@@ -250,6 +252,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         auto_upgrade,
         hibernated: *hibernated,
         auto_pause,
+        resume_delay: realism.as_ref().map(RealismSpec::resume_delay).unwrap_or_default(),
         deletion_protection: *deletion_protection,
         delete_volumes: *delete_volumes,
         backtrack_window: parsed_window.flatten(),

@@ -171,6 +171,7 @@ fn invalid_realism_is_rejected() {
         ("{realism: {staleEndpointSeconds: 601}}", "0 and 600"),
         ("{realism: {replicaLagMilliseconds: 10001}}", "0 and 10000"),
         ("{realism: {maxFailoverSeconds: -1}}", "0 and 600"),
+        ("{realism: {resumeSeconds: 61}}", "between 0 and 60"),
         ("{realism: {instanceClass: db.m5.large}}", "such as db.t4g.medium"),
         ("{mode: MultiMaster, realism: {preset: Aurora}}", "only instanceClass"),
         ("{mode: MultiMaster, parameters: {borealis_min_failover_seconds: 3}}", "only instanceClass"),

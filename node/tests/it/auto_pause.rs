@@ -1,6 +1,6 @@
 //! Auto-pause in the playground.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
@@ -50,4 +50,14 @@ fn connection_to_an_instance_resumes_a_multi_master_cluster() {
     wait_until_paused(&cluster);
     let mut connection = mysql::Conn::new(cluster.address("it-1")).expect("the first attempt succeeds");
     assert_eq!(query_value(&mut connection, "SELECT id FROM kept"), 7);
+}
+
+#[test]
+fn realism_makes_a_resume_slow() {
+    let cluster = up("MultiMaster");
+    assert!(cluster.playground(&["realism", "resumeSeconds=3"]).contains("resumeSeconds=3"));
+    wait_until_paused(&cluster);
+    let began = Instant::now();
+    mysql::Conn::new(cluster.address("it-0")).expect("the first attempt succeeds");
+    assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
 }

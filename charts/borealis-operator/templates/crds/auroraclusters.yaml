@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "7b11f70004377dbd" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "669cc11063062673" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "7b11f70004377dbd"
+    borealis.dev/fingerprint: "669cc11063062673"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -1969,6 +1969,16 @@ spec:
                     x-kubernetes-validations:
                     - message: realism.replicaLagMilliseconds must be between 0 and 10000
                       rule: self >= 0 && self <= 10000
+                  resumeSeconds:
+                    description: |-
+                      Minimum time for which connections wait while the cluster resumes from auto-pause, in seconds, from 0 to 60.
+                      Defaults to 0, or to 15 with the Aurora preset.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: realism.resumeSeconds must be between 0 and 60
+                      rule: self >= 0 && self <= 60
                   staleEndpointSeconds:
                     description: |-
                       Number of seconds after a failover for which the cluster endpoint still points to the old writer,
@@ -3432,9 +3442,9 @@ spec:
               rule: self.mode == 'SingleMaster' || !has(self.promotionTiers) || size(self.promotionTiers) == 0
             - message: 'onlyReaders requires mode SingleMaster: in MultiMaster mode every instance is a writer'
               rule: self.mode == 'SingleMaster' || !has(self.endpoints) || !self.endpoints.exists(name, has(self.endpoints[name].onlyReaders) && self.endpoints[name].onlyReaders)
-            - message: in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate
+            - message: in MultiMaster mode realism supports only instanceClass, resumeSeconds and auroraDefaults, because there are no replicas or failovers to simulate
               rule: self.mode == 'SingleMaster' || !has(self.realism) || !(has(self.realism.preset) || has(self.realism.staleEndpointSeconds) || has(self.realism.replicaLagMilliseconds) || has(self.realism.minFailoverSeconds) || has(self.realism.maxFailoverSeconds))
-            - message: in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate
+            - message: in MultiMaster mode realism supports only instanceClass, resumeSeconds and auroraDefaults, because there are no replicas or failovers to simulate
               rule: self.mode == 'SingleMaster' || !has(self.parameters) || !self.parameters.exists(name, name in ['borealis_stale_endpoint_seconds', 'borealis_replica_lag_milliseconds', 'borealis_min_failover_seconds', 'borealis_max_failover_seconds'])
             - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
               rule: (has(self.bootstrap) && (has(self.bootstrap.pointInTime) || has(self.bootstrap.snapshot) || has(self.bootstrap.store) || has(self.bootstrap.volumeSnapshot) || has(self.bootstrap.__import__))) == (has(oldSelf.bootstrap) && (has(oldSelf.bootstrap.pointInTime) || has(oldSelf.bootstrap.snapshot) || has(oldSelf.bootstrap.store) || has(oldSelf.bootstrap.volumeSnapshot) || has(oldSelf.bootstrap.__import__)))

@@ -159,7 +159,7 @@ pub(crate) enum PlaygroundCommand {
     Realism {
         /// `aurora` for the preset, `off`, or individual settings, which may also follow `aurora`:
         /// staleEndpointSeconds=10 replicaLagMilliseconds=50 minFailoverSeconds=6 maxFailoverSeconds=16
-        /// instanceClass=db.t4g.medium auroraFailures=true auroraDefaults=true.
+        /// resumeSeconds=15 instanceClass=db.t4g.medium auroraFailures=true auroraDefaults=true.
         /// The arguments replace all earlier settings.
         #[arg(value_name = "SETTING")]
         settings: Vec<String>,

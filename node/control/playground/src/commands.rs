@@ -15,8 +15,8 @@ use crate::status::StatusReport;
 
 /// Timeout for a request that only reads the status or sends a signal.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Covers a pause that is in progress and the resume after it.
-const RESUME_TIMEOUT: Duration = Duration::from_secs(60);
+/// Covers a pause that is in progress and the resume after it, even with the longest simulated resume time.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(90);
 /// Timeout for `stop` and `down`: the processes' grace period plus a margin.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Default name of the database administrator, the same as on Kubernetes.

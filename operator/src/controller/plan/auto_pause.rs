@@ -152,10 +152,15 @@ fn is_serving(instance: &ObservedInstance) -> bool {
         && instance.live_status().is_some_and(|status| status.ready && !status.refuses_clients)
 }
 
+/// Returns whether connections must keep waiting because `spec.realism` simulates a slow resume.
+fn is_resume_delayed(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
+    stage(desired, observed) == AutoPauseStage::Resuming && time_in_stage(observed) < desired.resume_delay
+}
+
 fn has_resumed(desired: &ValidatedCluster, observed: &ObservedCluster, elapsed: Duration) -> bool {
     let writer = observed.writer(desired).and_then(|(writer, _)| writer.live_status());
     // The cluster endpoint is not published during a simulated DNS delay, so the activator must stay.
-    if writer.is_some_and(|status| status.endpoint_waits) {
+    if writer.is_some_and(|status| status.endpoint_waits) || is_resume_delayed(desired, observed) {
         return false;
     }
     let mut instances = observed.instances.iter().filter(|one| one.ordinal < desired.instances);
@@ -293,7 +298,8 @@ fn release_cluster_endpoint(desired: &ValidatedCluster, observed: &ObservedClust
 /// Returns the instances to which the activator relays each endpoint's connections.
 fn routes(desired: &ValidatedCluster, observed: &ObservedCluster) -> ActivatorRoutes {
     let writer = observed.writer(desired).map(|(writer, _)| writer.ordinal);
-    if desired.mode == ClusterMode::SingleMaster && writer.is_none() {
+    if (desired.mode == ClusterMode::SingleMaster && writer.is_none()) || is_resume_delayed(desired, observed)
+    {
         return ActivatorRoutes::new();
     }
     let select = |include: &dyn Fn(u16) -> bool| -> Vec<SocketAddr> {

@@ -104,6 +104,7 @@ fn test_manifest(fixture: &Fixture, mode: ClusterMode, needs_binary_log: bool) -
             ..given
         },
         ClusterMode::MultiMaster => RealismSpec {
+            resume_seconds: given.resume_seconds,
             instance_class: given.instance_class,
             aurora_defaults: given.aurora_defaults,
             ..RealismSpec::default()

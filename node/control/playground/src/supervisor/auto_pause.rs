@@ -188,7 +188,8 @@ impl Supervisor {
             self.start_paused_instances(|_| true);
         }
         let is_starting = self.instances().any(|one| one.process_state() == ProcessState::Starting);
-        if (is_starting || !self.has_writer()) && elapsed < RESUME_TIMEOUT {
+        let awaits_instances = (is_starting || !self.has_writer()) && elapsed < RESUME_TIMEOUT;
+        if awaits_instances || elapsed < self.setup.cluster.resume_delay {
             return;
         }
         self.auto_pause.resume_requested = false;

@@ -78,6 +78,7 @@ impl Supervisor {
             record.spec.realism.clone_from(&realism);
             self.setup.layout.write_metadata(&record)?;
         }
+        self.setup.cluster.resume_delay = realism.as_ref().map(RealismSpec::resume_delay).unwrap_or_default();
         let to_parameters =
             |realism: Option<&RealismSpec>| realism.map(RealismSpec::parameters).unwrap_or_default();
         let (old, new) = (to_parameters(before), to_parameters(realism.as_ref()));

@@ -181,3 +181,14 @@ fn hibernation_ends_a_pause_without_starting_instances() {
     assert_eq!(steps(&desired, &observed).last(), Some(&ReconcileStep::CloseActivator));
     assert_eq!(applied(&desired, &observed, ChildKind::StatefulSet, "shop")["spec"]["replicas"], 0);
 }
+
+#[test]
+fn connections_wait_for_the_simulated_resume_time() {
+    let observed = cluster("Wrr", Resuming);
+    let after_20_seconds = |delay| {
+        let mut desired = spec();
+        desired.resume_delay = Duration::from_secs(delay);
+        (next_stage(&desired, &observed), routes(&desired, &observed).is_empty())
+    };
+    assert_eq!([21, 20].map(after_20_seconds), [(Resuming, true), (Active, false)]);
+}
