@@ -170,9 +170,12 @@ fn manifests_are_checked_without_starting_a_cluster() {
     assert_eq!(validate(""), (Some(0), String::new()));
     let (code, error) = validate("  parameters:\n    max_conections: 200\n");
     assert!(code == Some(2) && error.contains("max_conections: unknown parameter"), "{error}");
-    let (code, warning) = validate("  endpoints:\n    reports: {}\n");
-    assert!(code == Some(0) && warning.contains("spec.endpoints applies only on Kubernetes"), "{warning}");
-    for name in ["single-master", "multi-master"] {
+    let (code, warning) = validate("  deleteVolumes: true\n");
+    assert!(
+        code == Some(0) && warning.contains("spec.deleteVolumes applies only on Kubernetes"),
+        "{warning}"
+    );
+    for name in ["single-master", "multi-master", "multi-master-one-host"] {
         let example = format!("{}/../examples/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
         let output = playground(Path::new("unused"), &["validate", "-f", &example]);
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");

@@ -14,6 +14,7 @@ mod conflicts;
 mod consistency;
 mod console;
 mod container;
+mod custom_endpoints;
 mod deep_statements;
 mod direct_links;
 mod endpoints;

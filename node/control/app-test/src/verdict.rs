@@ -449,7 +449,9 @@ impl Judge<'_> {
         let (problem, label) = match fault {
             Fault::ReplicaLag if !run.has_succeeded() => (Problem::StaleRead, "Stale read"),
             Fault::WriterLoss if run.trace.commit_on_other_instance().is_none() => {
-                (Problem::NoOtherWriter, "No move to another writer")
+                let advice = "Connect to a list of all writers, or to a custom endpoint (spec.endpoints).";
+                let text = format!("No move to another writer: {state}. {advice}");
+                return Some(Verdict::failed(Problem::NoOtherWriter, text));
             }
             _ if is_stuck => (Problem::NoRecovery, "No recovery"),
             _ => return None,

@@ -9,7 +9,8 @@
 //! 6. [`Deployment::delete`] ends the deployment. The caller deletes the cluster that it no longer wants.
 //!
 //! A switchover moves no directory. [`crate::cluster_registry::public_record`] returns the current names of a
-//! directory's cluster, and the supervisors restart their instances with those names. Custom endpoints do not move.
+//! directory's cluster, and the supervisors restart their instances with those names. The RDS API's custom endpoints
+//! do not move.
 
 pub(crate) mod commands;
 mod creation;

@@ -30,7 +30,7 @@ pub(crate) struct ClusterIdentity {
     pub(crate) base_name: String,
     /// Ends the names of the cluster and of its instances, such as `-old1`.
     pub(crate) suffix: String,
-    /// The cluster endpoint, the reader endpoint, and the instances by number.
+    /// The cluster endpoint, the reader endpoint, the instances by number, and the manifest's custom endpoints.
     pub(crate) addresses: Vec<SocketAddr>,
     /// The port block from which `addresses` were allocated.
     pub(crate) address_block: u16,

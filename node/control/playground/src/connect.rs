@@ -63,9 +63,9 @@ pub(crate) fn find_endpoint(
     if let Some(cluster) = &report.cluster {
         endpoints.extend(["cluster", WRITER].map(|name| (name, cluster.clone())));
         endpoints.extend(report.reader.clone().map(|reader| ("reader", reader)));
-        let custom = report.custom_endpoints.iter();
-        endpoints.extend(custom.map(|one| (one.name.as_str(), address(&one.address, cluster.port))));
     }
+    let custom = report.custom_endpoints.iter();
+    endpoints.extend(custom.map(|one| (one.name.as_str(), address(&one.address, one.port))));
     match endpoints.iter().find(|(endpoint, _)| *endpoint == name) {
         Some((_, address)) => Ok(address.clone()),
         None => Err(ConnectError::UnknownEndpoint {

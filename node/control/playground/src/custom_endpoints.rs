@@ -1,12 +1,12 @@
-//! Aurora-style custom endpoints, which route to a subset of the instances. Each has its own address and
-//! sends a new connection to its least loaded instance.
+//! The custom endpoints that the RDS API adds to a running cluster. Each has its own address and routes to a subset of
+//! the instances. Those of the manifest start with the other endpoints ([`crate::endpoints`]).
 
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::endpoint_routing::EndpointRoutes;
+use crate::endpoint_routing::{EndpointRoutes, RouteTarget};
 use crate::endpoints::{self, EndpointKind};
 use crate::ports::{self, PortsError};
 
@@ -93,6 +93,11 @@ impl CustomEndpoints {
     /// Returns the name and address of each endpoint.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
         self.0.iter().map(|active| (active.spec.name.as_str(), active.address))
+    }
+
+    /// Returns the current targets of each endpoint, in the order of [`Self::addresses`].
+    pub(crate) fn targets(&self) -> impl Iterator<Item = Vec<RouteTarget>> {
+        self.0.iter().map(|active| active.routes.borrow().replicas.clone())
     }
 
     /// Recomputes each endpoint's targets from the cluster's routes.

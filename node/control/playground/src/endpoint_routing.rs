@@ -6,10 +6,14 @@
 //! - When stale DNS is simulated, the cluster endpoint keeps routing to the previous writer, by name, until
 //!   the new writer reports that the delay has passed.
 //! - The reader endpoint routes to the least loaded ready replica, or to the writer if there is none.
+//! - A custom endpoint routes to no frozen instance and no former writer. It routes to a writer that cannot commit only
+//!   if it has no other instance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crds::cluster::ClusterMode;
+use crds::endpoints::CustomEndpoint;
 use node_api::{InstanceState, InstanceStatus, Role};
 use node_mysql::HandoffSender;
 
@@ -44,6 +48,10 @@ pub(crate) struct EndpointRoutes {
     pub(crate) stale_writer: Option<String>,
     /// The ready replicas.
     pub(crate) replicas: Vec<RouteTarget>,
+    /// The ready instances that are neither frozen nor former writers.
+    pub(crate) serving: Vec<RouteTarget>,
+    /// The names of the writers that are connected to too few storage nodes to commit.
+    pub(crate) cut_off: Vec<String>,
     /// All instances that accept connections, including those that cannot run every statement.
     pub(crate) instances: Vec<RouteTarget>,
     /// The names of all instances, running or not, by number.
@@ -60,6 +68,23 @@ impl EndpointRoutes {
     /// Returns the instances among which the reader endpoint chooses.
     pub(crate) fn reader_targets(&self) -> &[RouteTarget] {
         if self.replicas.is_empty() { self.writer.as_slice() } else { &self.replicas }
+    }
+
+    /// Returns the instances among which a custom endpoint of the manifest chooses.
+    pub(crate) fn custom_targets(&self, custom: &CustomEndpoint) -> Vec<RouteTarget> {
+        let is_included = |target: &&RouteTarget| {
+            let writes = self.writer.as_ref() == Some(target);
+            self.instance_names
+                .iter()
+                .any(|(number, name)| *name == target.name && custom.includes(*number, writes))
+        };
+        let (cut_off, connected): (Vec<_>, Vec<_>) = self
+            .serving
+            .iter()
+            .filter(is_included)
+            .cloned()
+            .partition(|target| self.cut_off.contains(&target.name));
+        if connected.is_empty() { cut_off } else { connected }
     }
 
     pub(crate) fn targets(&self) -> EndpointTargets {
@@ -96,12 +121,30 @@ pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u
     let listens = |status: &InstanceStatus| status.ready || status.state == InstanceState::Isolated;
     let instances = observed.iter().filter(|one| one.status.is_some_and(listens));
     let instances = instances.map(|one| one.backend.clone()).collect();
+    let serves = |status: &InstanceStatus| status.ready && !is_former_writer(status, highest_epoch);
+    let serving = observed.iter().filter(|one| !one.paused && one.status.is_some_and(serves));
     EndpointRoutes {
         writer: writer.map(|one| one.backend.clone()),
         replicas,
+        serving: serving.map(|one| one.backend.clone()).collect(),
         instances,
         ..EndpointRoutes::default()
     }
+}
+
+/// Returns whether an instance has missed its replacement as the writer. Such an instance is cut off from the storage
+/// nodes, and keeps reporting that it is ready.
+pub(crate) fn is_former_writer(status: &InstanceStatus, highest_epoch: u64) -> bool {
+    status.mode == ClusterMode::SingleMaster && status.role == Role::Writer && status.epoch < highest_epoch
+}
+
+/// Returns the names of the writers that are connected to fewer storage nodes than the write quorum.
+pub(crate) fn cut_off_writers(observed: &[ObservedInstance<'_>], write_quorum: u8) -> Vec<String> {
+    let is_cut_off = |status: &InstanceStatus| {
+        status.role == Role::Writer && status.storage_nodes.is_some_and(|count| count < write_quorum)
+    };
+    let cut_off = observed.iter().filter(|one| one.status.is_some_and(is_cut_off));
+    cut_off.map(|one| one.backend.name.clone()).collect()
 }
 
 /// Returns the previous writer if the cluster endpoint should still route to it instead of to the current

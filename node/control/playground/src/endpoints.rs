@@ -1,4 +1,4 @@
-//! The cluster endpoint and the reader endpoint of single-master mode. Like a Kubernetes Service, an endpoint
+//! The cluster and reader endpoints of single-master mode, and custom endpoints. Like a Kubernetes Service, an endpoint
 //! routes a TCP connection to one instance for the connection's lifetime.
 //!
 //! The accepted socket is handed off to the instance's process, so no client traffic passes through this one.
@@ -20,6 +20,7 @@ use std::net::{Shutdown, TcpListener, TcpStream as StdStream};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crds::endpoints::CustomEndpoint;
 use node_error_codes::ER_SERVER_SHUTDOWN;
 use node_mysql::{HandoffSender, MysqlError, reject_connection};
 use tokio::io::{AsyncReadExt, Interest};
@@ -45,6 +46,8 @@ pub(crate) enum EndpointKind {
     Cluster,
     /// Routes to the replicas.
     Reader(LoadBalancer),
+    /// Routes to the instances that an entry of `spec.endpoints` includes.
+    Custom(CustomEndpoint, LoadBalancer),
     /// Routes to the named instance.
     Instance(String),
     /// Routes to the instance that has this number now. The endpoint outlives a removed instance.
@@ -102,6 +105,7 @@ pub(crate) async fn handle_connection(
             }
         },
         EndpointKind::Reader(_)
+        | EndpointKind::Custom(..)
         | EndpointKind::Instance(_)
         | EndpointKind::InstanceNumber(_)
         | EndpointKind::AnyInstance => {
@@ -128,6 +132,7 @@ async fn route_connection(
         let chosen = match &target {
             EndpointKind::Cluster => now.writer,
             EndpointKind::Reader(balancer) => balancer.choose(now.reader_targets()),
+            EndpointKind::Custom(custom, balancer) => balancer.choose(&now.custom_targets(custom)),
             EndpointKind::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
             EndpointKind::InstanceNumber(_) => None,
             EndpointKind::AnyInstance => now.instances.first().cloned(),
@@ -172,6 +177,7 @@ fn send_unavailable_error(client: &StdStream, endpoint: &EndpointKind) {
     let text = match endpoint {
         EndpointKind::Cluster | EndpointKind::AnyInstance => "The cluster currently has no writer; try again",
         EndpointKind::Reader(_) => "The cluster currently has no instance available for reads; try again",
+        EndpointKind::Custom(..) => "No instance of this endpoint is available; try again",
         EndpointKind::Instance(_) | EndpointKind::InstanceNumber(_) => "This instance is not running",
     };
     reject_connection(client, &MysqlError::new(ER_SERVER_SHUTDOWN, text));

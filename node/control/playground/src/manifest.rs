@@ -18,11 +18,10 @@ use crate::data_dir::{DataDir, PlaygroundMetadata, command_hint};
 const DEFAULT_MANIFEST: &str = include_str!("../../../../examples/single-master.yaml");
 
 /// The fields of `spec` that only the Kubernetes operator acts on.
-const KUBERNETES_ONLY_FIELDS: [&str; 9] = [
+const KUBERNETES_ONLY_FIELDS: [&str; 8] = [
     "credentials",
     "deleteVolumes",
     "deletionProtection",
-    "endpoints",
     "image",
     "instanceTemplate",
     "maintenance",
@@ -55,6 +54,17 @@ pub(crate) fn to_spec_parameters<'a>(
     parameters: impl IntoIterator<Item = (&'a String, &'a String)>,
 ) -> BTreeMap<String, IntOrString> {
     parameters.into_iter().map(|(name, value)| (name.clone(), IntOrString::Text(value.clone()))).collect()
+}
+
+/// Updates the instance names in a spec for a new name of its cluster.
+pub(crate) fn rename_instances(spec: &mut AuroraClusterSpec, old: &str, new: &str) {
+    let rename = |instance: &str| instance.replacen(old, new, 1);
+    spec.promotion_tiers = spec.promotion_tiers.iter().map(|(name, tier)| (rename(name), *tier)).collect();
+    for endpoint in spec.endpoints.values_mut() {
+        for name in endpoint.instances.iter_mut().chain(&mut endpoint.except).flatten() {
+            *name = rename(name);
+        }
+    }
 }
 
 /// A validated manifest that the playground can run.
@@ -268,6 +278,20 @@ mod tests {
         std::fs::write(&file, b"\xff\xfek\0i\0n\0d\0").expect("it is writable");
         let Err(error) = read(Some(file.path()), None) else { panic!("UTF-16 was accepted") };
         assert!(crate::error_chain(&error).ends_with("save it as UTF-8"), "{error:?}");
+    }
+
+    #[test]
+    fn instance_names_stay_valid_in_a_renamed_cluster() {
+        let (mut manifest, origin) = read(None, None).expect("the default manifest is valid");
+        let endpoints =
+            serde_json::json!({ "a": { "instances": ["shop-1"] }, "b": { "except": ["shop-1"] } });
+        manifest.spec.endpoints = serde_json::from_value(endpoints).expect("endpoints");
+        manifest.spec.promotion_tiers.insert("shop-1".to_owned(), 3);
+        manifest.metadata.name = "shop-green".to_owned();
+        rename_instances(&mut manifest.spec, "shop", "shop-green");
+        let cluster = validate_for_playground(manifest, origin).expect("the names match").cluster;
+        assert_eq!(Vec::from_iter(cluster.endpoints.iter().map(|one| one.includes(1, false))), [true, false]);
+        assert_eq!(cluster.tier(1), 3);
     }
 
     #[test]

@@ -59,9 +59,12 @@ pub(crate) struct ClusterSetup {
     pub(crate) endpoints: Vec<SocketAddr>,
     /// Client addresses of the instances, by instance number.
     pub(crate) instance_addresses: Vec<SocketAddr>,
+    /// Addresses of the manifest's custom endpoints, in the order of their names.
+    pub(crate) custom_addresses: Vec<SocketAddr>,
     pub(crate) processes: Vec<NodeProcess>,
     /// Whether the cluster was created from a snapshot.
     pub(crate) from_snapshot: bool,
+    /// The custom endpoints of the RDS API.
     pub(crate) custom_endpoints: CustomEndpoints,
     /// The ports reserved for this playground.
     pub(crate) port_block: PortBlock,
@@ -85,6 +88,7 @@ pub(crate) struct AllocatedAddresses {
     /// Client addresses by instance number. With a shared port, this includes instances that may be added
     /// later.
     pub(crate) instance_addresses: Vec<SocketAddr>,
+    pub(crate) custom_addresses: Vec<SocketAddr>,
     pub(crate) processes: Vec<NodeProcess>,
 }
 
@@ -96,8 +100,8 @@ pub(crate) fn has_instance_endpoints(args: &UpArgs, cluster: &ValidatedCluster) 
 }
 
 /// Allocates addresses for the endpoints and processes. MySQL addresses are assigned as the command-line
-/// options specify, first to the endpoints and then to the instances. All other ports come from the
-/// playground's reserved port block. A cluster keeps its `registered` addresses unless the options rule them out.
+/// options specify, to the cluster and reader endpoints, the instances and the custom endpoints. All other ports come
+/// from the playground's reserved port block. A cluster keeps its `registered` addresses unless the options rule them out.
 pub(crate) fn allocate_addresses(
     cluster: &ValidatedCluster,
     instances: Vec<InstanceListEntry>,
@@ -110,8 +114,9 @@ pub(crate) fn allocate_addresses(
         ClusterMode::MultiMaster => 0,
     };
     let needed = instances.iter().map(|instance| instance.number + 1).max().unwrap_or(1);
+    let all_endpoints = endpoints + cluster.endpoints.len();
     let fits = |first: &SocketAddr| {
-        registered.len() >= endpoints + usize::from(needed)
+        registered.len() >= all_endpoints + usize::from(needed)
             && args.port.is_none_or(|port| port == 0 || port == first.port())
             && ports::have_shared_port(registered) == args.uses_shared_port()
             && (args.uses_shared_port() || first.ip() == args.bind_ip())
@@ -121,9 +126,12 @@ pub(crate) fn allocate_addresses(
             registered.iter().try_for_each(|address| ports::listen(*address).map(drop))?;
             registered.to_vec()
         }
-        true => ports::shared_port_addresses(args.port, endpoints + usize::from(INSTANCES_MAX), block)?,
-        false => ports::mysql_addresses(args.bind_ip(), args.port, endpoints + usize::from(needed), block)?,
+        true => ports::shared_port_addresses(args.port, all_endpoints + usize::from(INSTANCES_MAX), block)?,
+        false => {
+            ports::mysql_addresses(args.bind_ip(), args.port, all_endpoints + usize::from(needed), block)?
+        }
     };
+    let custom_addresses = mysql.split_off(mysql.len() - cluster.endpoints.len());
     let instance_addresses = mysql.split_off(endpoints);
     let mut processes = Vec::new();
     // Storage nodes start first, so that instances need not retry to reach the volume.
@@ -144,7 +152,7 @@ pub(crate) fn allocate_addresses(
             if has_instance_endpoints(args, cluster) { loopback(block.next_port()?) } else { public };
         processes.push(instance.into_process(listen_address, public, block.next_port()?));
     }
-    Ok(AllocatedAddresses { endpoints: mysql, instance_addresses, processes })
+    Ok(AllocatedAddresses { endpoints: mysql, instance_addresses, custom_addresses, processes })
 }
 
 /// The environment variable that routes an instance's connections to other instances through the fault proxies.
@@ -160,7 +168,13 @@ impl ClusterSetup {
         let instance_endpoints = instance_endpoints.map(|node_process| {
             (node_process.client_address, EndpointKind::InstanceNumber(node_process.number))
         });
-        cluster_endpoints.chain(instance_endpoints).collect()
+        let custom_endpoints = self.custom_addresses.iter().copied().zip(self.custom_endpoint_kinds());
+        cluster_endpoints.chain(instance_endpoints).chain(custom_endpoints).collect()
+    }
+
+    /// Returns the manifest's custom endpoints, in the order of `custom_addresses`.
+    pub(crate) fn custom_endpoint_kinds(&self) -> impl Iterator<Item = EndpointKind> {
+        self.cluster.endpoints.iter().map(|custom| EndpointKind::Custom(custom.clone(), <_>::default()))
     }
 
     /// Spawns a node's process. If an endpoint routes to the node, also creates the channel that passes
@@ -170,7 +184,9 @@ impl ClusterSetup {
         node_process: &NodeProcess,
     ) -> io::Result<(Child, Option<Arc<HandoffSender>>)> {
         let log = self.layout.open_log(&node_process.name).map_err(io::Error::other)?;
-        let has_endpoint = !self.endpoints.is_empty() || node_process.client_address != node_process.address;
+        let has_endpoint = !self.endpoints.is_empty()
+            || !self.custom_addresses.is_empty()
+            || node_process.client_address != node_process.address;
         let through_endpoints = has_endpoint && node_process.component == Component::Instance;
         let (handoff, handoff_receiver) = through_endpoints.then(HandoffReceiver::new).transpose()?.unzip();
         Ok((process::spawn(self.command(node_process), handoff_receiver, log)?, handoff.map(Arc::new)))

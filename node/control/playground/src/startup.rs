@@ -119,7 +119,9 @@ impl ReservedCluster {
             &mut block,
             kept_addresses,
         )?;
-        if address_plan.instance_addresses.last() != identity.addresses.last() {
+        if address_plan.custom_addresses.last().or(address_plan.instance_addresses.last())
+            != identity.addresses.last()
+        {
             identity.address_block = block.first();
         }
         let listen_for_console = || {
@@ -174,7 +176,7 @@ impl ReservedCluster {
             dir_lock,
             block,
             identity,
-            address_plan: AllocatedAddresses { endpoints, instance_addresses, processes },
+            address_plan: AllocatedAddresses { endpoints, instance_addresses, custom_addresses, processes },
             console,
             from_snapshot,
             archive_port,
@@ -201,6 +203,11 @@ impl ReservedCluster {
         SnapshotDir::new(&layout).remove_incomplete();
         // A cluster that starts from a snapshot of green must not take green's internal name.
         let mut public_manifest = manifest.clone();
+        crate::manifest::rename_instances(
+            &mut public_manifest.spec,
+            &manifest.metadata.name,
+            &identity.base_name,
+        );
         public_manifest.metadata.name.clone_from(&identity.base_name);
         let text = serde_json::to_string(&public_manifest).expect("plain data becomes JSON");
         layout.write_metadata(&PlaygroundMetadata {
@@ -240,6 +247,7 @@ impl ReservedCluster {
             binary: process::current_binary().map_err(system_error("locate the borealis-node binary"))?,
             endpoints,
             instance_addresses,
+            custom_addresses,
             processes,
             from_snapshot,
             custom_endpoints: CustomEndpoints::default(),

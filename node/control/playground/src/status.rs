@@ -47,10 +47,10 @@ pub(crate) struct StatusReport {
     /// Entries for the hosts file, with `up --domain`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hosts: Vec<HostEntry>,
-    /// Custom endpoints, with their names and addresses.
+    /// The custom endpoints of the manifest, and then those of the RDS API.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "customs")]
-    pub(crate) custom_endpoints: Vec<HostEntry>,
+    pub(crate) custom_endpoints: Vec<CustomEndpointReport>,
     /// Status of the archive process, if the manifest enables it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) archive: Option<ArchiveReport>,
@@ -83,6 +83,18 @@ pub(crate) struct AutoPauseReport {
 pub(crate) struct EndpointTargets {
     pub(crate) cluster: Vec<String>,
     pub(crate) reader: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CustomEndpointReport {
+    pub(crate) name: String,
+    /// The IP address.
+    pub(crate) address: String,
+    #[serde(default)]
+    pub(crate) port: u16,
+    /// The instances that receive new connections.
+    #[serde(default)]
+    pub(crate) targets: Vec<String>,
 }
 
 /// The JSON output of `status`.
@@ -236,6 +248,9 @@ impl StatusReport {
         }
         for InstanceReport { name, host, port, .. } in &self.instances {
             add(name, host, *port, name.clone());
+        }
+        for CustomEndpointReport { name, address, port, targets } in &self.custom_endpoints {
+            add(name, address, *port, join_names(targets));
         }
         let users = self
             .users

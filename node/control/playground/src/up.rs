@@ -164,6 +164,7 @@ fn read_manifest(
     let is_public_name =
         cluster_registry::public_record(&layout)?.is_some_and(|it| it.cluster == name.as_str());
     if let Some(record) = layout.record()?.filter(|_| is_public_name) {
+        manifest::rename_instances(&mut manifest.spec, name.as_str(), &record.cluster);
         manifest.metadata.name = record.cluster;
     }
     Ok((manifest::validate_for_playground(manifest, origin)?, layout))

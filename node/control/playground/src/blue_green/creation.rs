@@ -164,6 +164,7 @@ fn green_record(
         record.cluster.remove(record.cluster.len() - "a-green-abc123".len());
     }
     let spec = &mut record.spec;
+    manifest::rename_instances(spec, &blue.cluster, &record.cluster);
     // Green's source is blue, and the backup location belongs to blue.
     (spec.replication, spec.backup) = (None, None);
     if options.replaces_parameters {

@@ -66,6 +66,7 @@ impl Supervisor {
         processes
             .flat_map(|node_process| [node_process.http_port, node_process.address.port()])
             .chain(self.setup.endpoints.iter().chain(&self.setup.instance_addresses).map(SocketAddr::port))
+            .chain(self.setup.custom_addresses.iter().map(SocketAddr::port))
             .chain(self.setup.archive_port)
             .collect()
     }

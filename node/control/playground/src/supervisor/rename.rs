@@ -57,7 +57,15 @@ impl RenameState {
 
 impl Supervisor {
     fn addresses(&self) -> Vec<SocketAddr> {
-        [self.setup.endpoints.as_slice(), &self.setup.instance_addresses].concat()
+        [self.setup.endpoints.as_slice(), &self.setup.instance_addresses, &self.setup.custom_addresses]
+            .concat()
+    }
+
+    /// Divides a list with the layout of [`Self::addresses`] into its parts.
+    fn split_addresses<'a>(&self, addresses: &'a [SocketAddr]) -> [&'a [SocketAddr]; 3] {
+        let (endpoints, rest) = addresses.split_at(self.setup.endpoints.len());
+        let (instances, custom) = rest.split_at(self.setup.instance_addresses.len());
+        [endpoints, instances, custom]
     }
 
     /// Stores the addresses and DNS names, unless a switchover has changed them in the meantime.
@@ -194,7 +202,8 @@ impl Supervisor {
                 warn!(%error, "cannot start the endpoints");
                 return false;
             }
-            let (endpoints, instances) = target.addresses.split_at(self.setup.endpoints.len());
+            let [endpoints, instances, custom] = self.split_addresses(&target.addresses);
+            self.setup.custom_addresses = custom.into();
             (self.setup.endpoints, self.setup.instance_addresses) = (endpoints.into(), instances.into());
             self.rename.foreign_block = None;
         }
@@ -222,10 +231,11 @@ impl Supervisor {
         &self,
         addresses: &[SocketAddr],
     ) -> Result<Vec<(TcpListener, EndpointKind)>, PortsError> {
-        let (endpoints, instances) = addresses.split_at(self.setup.endpoints.len());
+        let [endpoints, instances, custom] = self.split_addresses(addresses);
+        let custom = custom.iter().zip(self.setup.custom_endpoint_kinds());
         let kinds = [EndpointKind::Cluster, EndpointKind::Reader(<_>::default())];
         let mut listeners = Vec::new();
-        for (address, kind) in endpoints.iter().zip(kinds) {
+        for (address, kind) in endpoints.iter().zip(kinds).chain(custom) {
             listeners.push((ports::listen(*address)?, kind));
         }
         for (number, address) in (0..).zip(instances) {

@@ -17,7 +17,10 @@ use crate::fault_proxy::ProxyNetwork;
 use crate::managed_process::NodeProcess;
 use crate::ports;
 use crate::process_config::ClusterSetup;
-use crate::status::{EndpointAddress, HostEntry, InstanceReport, StatusReport, StorageReport};
+use crate::status::{
+    CustomEndpointReport, EndpointAddress, HostEntry, InstanceReport, ProcessState, StatusReport,
+    StorageReport,
+};
 use crate::web_console::{self, ConsoleListener};
 
 impl Supervisor {
@@ -47,6 +50,8 @@ impl Supervisor {
         if let (Some(writer), None) = (&routes.writer, &routes.stale_writer) {
             self.last_routed_writer = Some(writer.name.clone());
         }
+        routes.cut_off =
+            endpoint_routing::cut_off_writers(&observed, self.setup.cluster.storage_nodes / 2 + 1);
         routes.instance_names = self.instances().map(|one| (one.number, one.name.clone())).collect();
         routes.holds_connections = self.auto_pause.holds_connections();
         routes.has_aurora_failures = crds::realism::has_aurora_failures(&self.setup.cluster.parameters);
@@ -136,7 +141,7 @@ impl Supervisor {
             partitions: self.setup.network.as_ref().map(ProxyNetwork::partitions),
             faults: self.faults(),
             hosts: self.host_entries(),
-            custom_endpoints: Vec::new(),
+            custom_endpoints: self.custom_endpoint_reports(),
             auto_pause: self.auto_pause_report(),
             archive: self.archiver.as_ref().map(ArchiverProcess::report),
             ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
@@ -144,17 +149,11 @@ impl Supervisor {
             replication: None,
             targets: (mode == ClusterMode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
         };
-        report.custom_endpoints.extend(
-            self.setup.custom_endpoints.addresses().map(|(name, address)| HostEntry {
-                address: address.ip().to_string(),
-                name: name.to_owned(),
-            }),
-        );
         // In single-master mode, report as the writer only the instance that the cluster endpoint routes to.
         // Otherwise the last status of a dead or paused instance could show a second writer.
         let writer = self.setup.routes.borrow().writer.as_ref().map(|backend| backend.name.clone());
         for node_process in &self.setup.processes {
-            let (name, state) = (node_process.name.clone(), node_process.process_state());
+            let (name, state) = (node_process.name.clone(), self.reported_state(node_process));
             let pid = node_process.running().map(|running| running.child.id());
             match node_process.component {
                 Component::Instance => {
@@ -182,6 +181,37 @@ impl Supervisor {
             }
         }
         report
+    }
+
+    /// Returns a process's state, in which an isolated former writer is not ready.
+    fn reported_state(&self, node_process: &NodeProcess) -> ProcessState {
+        match (
+            node_process.process_state(),
+            node_process.running().and_then(|running| running.status.as_ref()),
+        ) {
+            (ProcessState::Ready, Some(NodeStatus::Instance(status)))
+                if endpoint_routing::is_former_writer(status, self.highest_epoch) =>
+            {
+                ProcessState::Unready
+            }
+            (state, _) => state,
+        }
+    }
+
+    fn custom_endpoint_reports(&self) -> Vec<CustomEndpointReport> {
+        let ClusterSetup { cluster, custom_addresses, custom_endpoints, routes, .. } = &self.setup;
+        let declared = cluster.endpoints.iter().zip(custom_addresses);
+        let declared = declared.map(|(custom, address)| {
+            ((custom.name.as_str(), *address), routes.borrow().custom_targets(custom))
+        });
+        let all = declared.chain(custom_endpoints.addresses().zip(custom_endpoints.targets()));
+        all.map(|((name, address), targets)| CustomEndpointReport {
+            name: name.to_owned(),
+            address: ports::local_connect_address(address).ip().to_string(),
+            port: address.port(),
+            targets: targets.into_iter().map(|target| target.name).collect(),
+        })
+        .collect()
     }
 
     fn faults(&self) -> BTreeMap<String, Fault> {
@@ -218,7 +248,12 @@ impl Supervisor {
         let custom_endpoints: Vec<_> = self.setup.custom_endpoints.addresses().collect();
         let custom_endpoints =
             custom_endpoints.iter().map(|(name, address)| (address, domain.custom_endpoint_name(name)));
-        endpoints.chain(instances).chain(custom_endpoints).map(host).collect()
+        // Both sides of a blue/green deployment have the manifest's endpoints, and share one hosts file.
+        let declared = self.setup.custom_addresses.iter().zip(&self.setup.cluster.endpoints);
+        let declared = declared.map(|(address, custom)| {
+            (address, domain.custom_endpoint_name(&format!("{}{}", custom.name, identity.suffix)))
+        });
+        endpoints.chain(instances).chain(declared).chain(custom_endpoints).map(host).collect()
     }
 }
 
