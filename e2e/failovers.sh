@@ -67,8 +67,8 @@ writer_beside_leader() {
 }
 
 # break_writer FAULT POD: breaks it; mend_writer FAULT POD ends what does not end by itself.
+# The caller's `machine` keeps the pod's node, because the operator moves the pod off a node that stays lost.
 break_writer() {
-  local machine
   machine=$(node_of "$2")
   case $1 in
     delete) k delete pod "$2" --wait=false ;;
@@ -80,8 +80,6 @@ break_writer() {
   esac >/dev/null 2>&1 4>&-
 }
 mend_writer() {
-  local machine
-  machine=$(node_of "$2")
   case $1 in
     delete | force) ;;
     # A new pod: Kubernetes starts a container that falls again and again later each time.
@@ -105,7 +103,7 @@ what_is_known() {
 # one_failover FAULT BESIDE: adds a line to $work/failovers: fault, milliseconds, beside the leader or not ("-": no
 # matter).
 one_failover() {
-  local began broken old epoch milliseconds
+  local began broken old epoch milliseconds machine
   [ "$2" = - ] || writer_beside_leader "$2" || return 1
   read -r epoch old _ < <(shop_is)
   began=$(now_ms)
@@ -167,7 +165,7 @@ some_failovers() {
 
 # writer_losses FAULT COUNT: fails if a row is lost or a write fails on one of the other writers.
 writer_losses() {
-  local number instance uid gap lost=0 client_inputs=() client_pids=()
+  local number instance uid gap machine lost=0 client_inputs=() client_pids=()
   is_back() { ready orders && { [ "$1" = multi-pause ] || [ "$(k get pod orders-0 -o jsonpath='{.metadata.uid}')" != "$uid" ]; }; }
   is_missing() { ! ready orders; }
   for ((number = 0; number < $2; number++)); do

@@ -274,6 +274,7 @@ helm_upgrade() {
   pods_and_templates >"$work/pods-before"
   expect "helm upgrade installs today's chart" chart upgrade "$root" "$image" --reuse-values || return
   expect "no database pod has restarted, and no pod template has changed" pods_are_unchanged
+  expect "small: server-side apply, as in Helm 4, can change the pinned image" server_side_apply_sets_the_defaults small
   expect "small: the snapshot annotation works" snapshot_by_annotation small
   expect "applying the release's manifests again restarts no pod" reapply_former_examples
   expect "orders: a table is made" from_pod orders setup orders-0:3306

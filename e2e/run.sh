@@ -544,6 +544,7 @@ small() {
   expect "small: a client in a pod connects through the cluster endpoint" from_pod small ping small-cluster:3306
   open_to_outside small
   expect "small: a client outside connects through the cluster endpoint" from_outside small small-cluster ping
+  expect "small: server-side apply, as in Helm 4, can change the image" server_side_apply_sets_the_defaults small
   expect "small: an AuroraSnapshot completes" example_takes_snapshot small
   again() { # deleted and applied again before Kubernetes has deleted what it owned
     k delete auroracluster small --timeout=60s >/dev/null && apply_small && from_pod small ping small-cluster:3306

@@ -132,8 +132,47 @@ timed_faults() {
   expect "orders: deletion leaves only the volumes" delete_cluster orders
 }
 
+isolated_former_writer_is_not_ready() {
+  local writer code=0
+  writer=$(field shop .status.writer)
+  is_degraded() { [ "$(field shop .status.writer)" != "$writer" ] && [ "$(field shop '.status.phase} {.status.ready')" = "Degraded 2/3" ]; }
+  aurora break isolate "$writer" --for 10m && wait_until 60 "shop is degraded under a new writer" is_degraded \
+    && ! ready shop && grep -E "$writer +fenced +isolated, not ready" <<<"$(aurora status shop)" || code=1
+  aurora break heal shop && becomes_ready shop && return $code
+}
+
 former_writer() {
   expect "shop is Ready" apply_example single-master shop || return
   open_to_outside shop
+  expect "an isolated former writer is not ready" isolated_former_writer_is_not_ready
   expect "a failover without the operator strands no session" session_leaves_former_writer
+}
+
+# The node is only partitioned, so the old process keeps running beside its replacement.
+instance_leaves_a_partitioned_node() {
+  local machine storage began=$SECONDS run code=0
+  machine=$(node_of orders-0) storage=$(storage_pods)
+  has_moved() { [ "$(node_of orders-0)" != "$machine" ] && writes_on orders-0; }
+  "$here/cluster/cluster.sh" cut "${machine#bnode}"
+  wait_until 120 "orders-0 writes on another node" has_moved && has_event "NodeLost deleting pod orders-0" || code=1
+  began=$((SECONDS - began)) run=$(epoch_of orders-0)
+  "$here/cluster/cluster.sh" heal "${machine#bnode}"
+  becomes_ready orders && [ $code = 0 ] && [ "$(storage_pods)" = "$storage" ] && writes_on orders-0 \
+    && [ "$(epoch_of orders-0)" = "$run" ] && echo "moved after $began s, and kept its $run"
+}
+storage_pods() { k get pods -l app.kubernetes.io/instance=orders,app.kubernetes.io/component=storage -o jsonpath='{.items[*].metadata.uid}'; }
+epoch_of() { k get --raw "/api/v1/namespaces/$namespace/pods/$1:8080/proxy/v1/status" | grep -oE '"epoch":[0-9]+' | head -n 1; }
+writes_on() { mysql_at "$1" "$(secret_value orders-admin password)" --connect-timeout=2 app -e 'CREATE TABLE IF NOT EXISTS t (n INT); INSERT INTO t VALUES (1)'; }
+custom_endpoint_avoids_an_isolated_writer() {
+  local code=0
+  has_targets() { [ "$(k get endpointslice orders-custom-all -o jsonpath='{.endpoints[*].targetRef.name}')" = "$1" ]; }
+  aurora break isolate orders-0 --for 10m && wait_until 30 "the endpoint avoids orders-0" has_targets "orders-1 orders-2" || code=1
+  aurora break heal orders && becomes_ready orders && [ $code = 0 ] && has_targets "orders-0 orders-1 orders-2" && writes_on orders-custom-all
+}
+
+lost_writer() {
+  expect "orders is Ready" apply_example multi-master-one-host orders || return
+  open_to_outside orders
+  expect "a custom endpoint avoids an isolated writer" custom_endpoint_avoids_an_isolated_writer
+  [ "$outside" != service ] || expect "an instance leaves a partitioned node" instance_leaves_a_partitioned_node
 }

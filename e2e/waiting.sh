@@ -127,6 +127,10 @@ helm4_overrides_the_plugin() {
   aurora realism orders instanceClass=db.r6g.large >/dev/null && deploy_orders --set instances=3 \
     && [ "$(field orders .spec.realism.instanceClass)" = db.t4g.medium ]
 }
+# The operator has filled in both fields. A dry run meets the same conflicts, and restarts no pod.
+server_side_apply_sets_the_defaults() { # CLUSTER
+  k apply --server-side --dry-run=server -f - <<<"$(manifest "$1" '{image: "localhost/other:1", tls: {betweenNodes: Preferred}}')"
+}
 restarts_with_one_failover() {
   local before epoch
   before=$(pods_of shop) epoch=$(field shop .status.epoch)

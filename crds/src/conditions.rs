@@ -219,6 +219,8 @@ pub enum EventReason {
     BacktrackRefused,
     /// The writer no longer accepts writes.
     WriterLost,
+    /// The operator has deleted an instance's pod, because its Kubernetes node is lost.
+    NodeLost,
     /// An instance became the writer with a newer epoch.
     WriterPromoted,
     /// The cluster endpoint now points to the new writer.

@@ -156,6 +156,9 @@ pub(crate) struct ObservedPod {
     pub(crate) ready: bool,
     /// Last transition time of the pod's `Ready` condition, with one-second precision.
     pub(crate) ready_changed: Option<Timestamp>,
+    /// Whether the pod is unready although its kubelet last reported it ready. Kubernetes marks the pods of an
+    /// unresponsive node in this way.
+    pub(crate) is_marked_unready: bool,
     /// Whether the pod's phase is neither `Succeeded` nor `Failed`.
     pub(crate) alive: bool,
     pub(crate) labels: BTreeMap<String, String>,
@@ -223,6 +226,8 @@ impl ObservedPod {
         let status = pod.status.as_ref();
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
         let ready = conditions.iter().find(|condition| condition.type_ == "Ready");
+        let has_ready_containers =
+            conditions.iter().any(|one| one.type_ == "ContainersReady" && one.status == "True");
         let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or_default();
         let (failure, sidecar_fails) = startup_failure(pod).unzip();
         ObservedPod {
@@ -240,6 +245,11 @@ impl ObservedPod {
             deleting: pod.metadata.deletion_timestamp.is_some(),
             ready: ready.is_some_and(|ready| ready.status == "True"),
             ready_changed: ready.and_then(|ready| Some(ready.last_transition_time.as_ref()?.0)),
+            // A readiness gate gives a reason.
+            is_marked_unready: has_ready_containers
+                && ready.is_some_and(|ready| {
+                    ready.status != "True" && ready.reason.as_deref() != Some("ReadinessGatesNotReady")
+                }),
             alive: !matches!(phase, "Succeeded" | "Failed"),
             labels: pod.labels().clone(),
             revision: pod.annotations().get(ANNOTATION_REVISION).cloned(),

@@ -13,6 +13,8 @@
 
 pub(crate) mod apply;
 pub(crate) mod build;
+mod field_managers;
+mod lost_nodes;
 mod node_tls;
 pub(crate) mod observe;
 pub(crate) mod operations;
@@ -59,7 +61,8 @@ const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Requeue delay while a failover, backtrack, bootstrap or rolling update is in progress.
 const FAST_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Requeue delay while volumes are being expanded or snapshotted, or a name conflict persists.
+/// Requeue delay while volumes are being expanded or snapshotted, an instance is unreachable, or a name conflict
+/// persists.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a reconciliation failed. The variant's name is the `error` label of the failure metric.
@@ -231,6 +234,7 @@ fn requeue_after(
         || snapshots_pending
         || observed.operations.has_work()
         || has_conflicts
+        || lost_nodes::has_unreachable_pod(observed)
     {
         SLOW_POLL_INTERVAL
     } else {

@@ -264,6 +264,7 @@ pub(crate) fn cached_instances(context: &Context, at: &ClusterRef) -> Vec<Observ
     let instance = |pod: ObservedPod| ObservedInstance {
         name: pod.name.clone(),
         ordinal: 0,
+        node_lost_at: None,
         node: context.nodes.get(&pod.uid),
         pod: Some(pod),
     };

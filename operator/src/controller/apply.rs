@@ -2,11 +2,11 @@
 
 mod address_hints;
 mod endpoint_move;
+mod eviction;
 mod pause;
 mod secret_keys;
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use crds::cluster::{API_VERSION, AuroraCluster, KIND};
 use crds::conditions::EventReason;
@@ -17,15 +17,13 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::Api;
-use kube::api::{
-    ApiResource, DeleteParams, DynamicObject, EvictParams, Patch, PatchParams, PostParams, Preconditions,
-};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::events::EventType;
 use node_api::client::{ClientError, NodeClient, OperationProgress, TlsVerifyConfig};
 use node_api::{SettingsUpdate, SnapshotRequest, StepDownRequest};
 use serde_json::{Value, json};
-use tokio::time::timeout;
 use tracing::warn;
 
 use super::build::{DesiredObject, OwnerCluster};
@@ -42,8 +40,6 @@ use crate::zones::LABEL_ZONE;
 
 /// Pod annotation with the time at which the operator last made the kubelet resync the pod.
 const ANNOTATION_REFRESHED: &str = "borealis.dev/refreshed";
-/// How long to retry an eviction that a PodDisruptionBudget blocks.
-const EVICTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, thiserror::Error)]
 #[error("failed to {action} {target}")]
@@ -201,9 +197,7 @@ async fn apply_step(
         ReconcileStep::SetRoleLabel { pod, role } => {
             outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ROLE, role)).await);
         }
-        ReconcileStep::ReportEndpointMove(address) => {
-            endpoint_move::report(context, at, address, desired).await
-        }
+        ReconcileStep::ReportEndpointMove(ip) => endpoint_move::report(context, at, ip, desired).await,
         ReconcileStep::SetZoneLabel { pod, zone } => {
             outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await);
         }
@@ -254,12 +248,16 @@ async fn apply_step(
         }
         ReconcileStep::RouteActivator(routes) => context.activator.set_routes(at, routes),
         ReconcileStep::CloseActivator => context.activator.close(at),
-        ReconcileStep::PatchSpec(spec) => {
-            let patched = patch_cluster(context, at, &mut outcome.version, json!({ "spec": spec })).await;
-            outcome.stopped_early = outcome.defer_error(patched) == Some(false);
+        ReconcileStep::PatchSpec(spec) => patch_spec(context, at, spec, None, outcome).await,
+        ReconcileStep::OverrideSpec(spec) => {
+            patch_spec(context, at, spec, Some(FIELD_MANAGER), outcome).await
         }
+        ReconcileStep::SetManagedFields(entries) => set_managed_fields(context, at, &entries, outcome).await,
         ReconcileStep::EvictPod { pod, uid } => {
-            outcome.record_eviction(&pod, evict_pod(context, at, &pod, uid).await);
+            outcome.record_eviction(&pod, eviction::evict(context, at, &pod, &uid, None).await);
+        }
+        ReconcileStep::ForceEvictPod { pod, uid } => {
+            outcome.defer_error(eviction::evict(context, at, &pod, &uid, Some(0)).await);
         }
         ReconcileStep::StepDown { writer, epoch, others, to } => {
             let request = StepDownRequest { to, epoch: Some(epoch) };
@@ -458,23 +456,27 @@ async fn expand_claim(
     }
 }
 
-/// Evicts a pod so that its StatefulSet recreates it. Returns false if the PodDisruptionBudget blocks the
-/// eviction.
-async fn evict_pod(context: &Context, at: &ClusterRef, pod: &str, uid: String) -> Result<bool, ApplyError> {
-    let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
-    // The UID precondition protects a pod that has already been recreated.
-    let preconditions = Some(Preconditions { uid: Some(uid), resource_version: None });
-    let delete_options = Some(DeleteParams { preconditions, ..DeleteParams::default() });
-    let evict = EvictParams { delete_options, ..EvictParams::default() };
-    match timeout(EVICTION_TIMEOUT, pods.evict(pod, &evict)).await {
-        Ok(Ok(_)) => Ok(true),
-        Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => Ok(true),
-        Ok(Err(kube::Error::Api(status))) if status.code == 429 => Ok(false),
-        Ok(Err(error)) => Err(apply_error("evict pod", pod)(error)),
-        // The Kubernetes client keeps retrying while the PodDisruptionBudget blocks the eviction, so a
-        // blocked eviction appears as a timeout.
-        Err(_) => Ok(false),
-    }
+async fn patch_spec(
+    context: &Context,
+    at: &ClusterRef,
+    spec: Value,
+    manager: Option<&str>,
+    outcome: &mut ReconcileOutcome,
+) {
+    let patched = patch_cluster(context, at, &mut outcome.version, json!({ "spec": spec }), manager).await;
+    outcome.stopped_early = outcome.defer_error(patched) == Some(false);
+}
+
+/// After a concurrent change of the resource, the reconciliation that follows tries again.
+async fn set_managed_fields(
+    context: &Context,
+    at: &ClusterRef,
+    entries: &[ManagedFieldsEntry],
+    outcome: &mut ReconcileOutcome,
+) {
+    let patch = json!({ "metadata": { "managedFields": entries } });
+    let patched = patch_cluster(context, at, &mut outcome.version, patch, None).await;
+    outcome.defer_error(patched);
 }
 
 /// Patches the resource if it still has `version`, and updates `version`. Returns false if the resource was
@@ -484,11 +486,13 @@ async fn patch_cluster(
     at: &ClusterRef,
     version: &mut Option<String>,
     to: Value,
+    manager: Option<&str>,
 ) -> Result<bool, ApplyError> {
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
     let mut patch = to;
     patch["metadata"]["resourceVersion"] = json!(version);
-    match clusters.patch_metadata(&at.name, &PatchParams::default(), &Patch::Merge(patch)).await {
+    let parameters = PatchParams { field_manager: manager.map(str::to_owned), ..PatchParams::default() };
+    match clusters.patch_metadata(&at.name, &parameters, &Patch::Merge(patch)).await {
         Ok(changed) => {
             *version = changed.metadata.resource_version;
             Ok(true)
@@ -505,7 +509,7 @@ async fn remove_annotation(
     outcome: &mut ReconcileOutcome,
 ) -> Result<(), ApplyError> {
     let removal = json!({ "metadata": { "annotations": { annotation: null } } });
-    if !patch_cluster(context, at, &mut outcome.version, removal).await? {
+    if !patch_cluster(context, at, &mut outcome.version, removal, None).await? {
         outcome.abort_on_unacknowledged_request(annotation);
     }
     Ok(())

@@ -19,12 +19,14 @@ use crds::names::{
 use crds::status::AuroraClusterStatus;
 use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use node_api::{
     ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, Role, SettingsGeneration, StorageStatus,
 };
 
+use super::build::disruption_budget::write_quorum;
 use super::build::node_tls::PeerCertificates;
 use super::build::{ANNOTATION_AWAITS_SETUP, ExistingWorkloads, GeneratedCredentials, OwnerCluster};
 use super::operations::{self, ObservedOperations};
@@ -32,7 +34,7 @@ use super::resolve::uses_node_tls;
 use super::volume_claims::{self, ObservedVolumeClaim};
 use super::volume_snapshots::{self, ObservedVolumeSnapshots, SourceVolumeSnapshot};
 use super::volumes::{self, ObservedVolumes};
-use super::{node_tls, provisioning, source_cluster};
+use super::{lost_nodes, node_tls, provisioning, source_cluster};
 use crate::activator::ObservedActivator;
 use crate::blue_green::role::BlueGreenRole;
 use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod};
@@ -92,6 +94,7 @@ pub(crate) struct ObservedCluster {
     pub(crate) generation: i64,
     /// The `resourceVersion` of the observed resource.
     pub(crate) version: Option<String>,
+    pub(crate) managed_fields: Vec<ManagedFieldsEntry>,
     pub(crate) status: AuroraClusterStatus,
     /// The one-shot request annotations, such as a failover request, that were set by a manifest rather than
     /// by a command.
@@ -166,6 +169,8 @@ pub(crate) struct ObservedInstance {
     pub(crate) ordinal: u16,
     pub(crate) pod: Option<ObservedPod>,
     pub(crate) node: ObservedNode,
+    /// When Kubernetes gave up on the pod's node. Observed only while the instance is unreachable.
+    pub(crate) node_lost_at: Option<Timestamp>,
 }
 
 /// A storage node's pod and reported status.
@@ -224,6 +229,11 @@ impl ObservedInstance {
                 .live_status()
                 .is_some_and(|s| s.role == Role::Writer && s.state == InstanceState::Available)
     }
+    /// Returns whether the instance is a writer that is connected to too few storage nodes to commit.
+    pub(crate) fn lacks_write_quorum(&self, desired: &ValidatedCluster) -> bool {
+        let connected = self.live_status().and_then(|status| status.storage_nodes);
+        self.accepts_writes() && connected.is_some_and(|count| count < write_quorum(desired))
+    }
     /// Returns whether both the instance and its pod are ready, and the pod is not terminating.
     pub(crate) fn is_ready(&self) -> bool {
         self.pod.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
@@ -259,6 +269,18 @@ impl ObservedCluster {
             return None;
         }
         newest_writer(self.instances.iter())
+    }
+
+    /// Returns whether an instance is ready, and is not a former writer that has missed its replacement. Such a writer
+    /// is cut off from the storage nodes, and keeps reporting that it is ready.
+    pub(crate) fn is_ready_and_unfenced(
+        &self,
+        desired: &ValidatedCluster,
+        instance: &ObservedInstance,
+    ) -> bool {
+        let is_fenced = instance.accepts_writes()
+            && self.writer(desired).is_some_and(|(writer, _)| writer.ordinal != instance.ordinal);
+        instance.is_ready() && !is_fenced
     }
 
     /// Returns whether the cache shows this resource, by UID, as the object's controller.
@@ -324,6 +346,7 @@ pub(super) async fn observe(
     routing::observe(spec, &mut observed);
     archive_revision::observe(context, at, spec, &mut observed).await?;
     provisioning::observe(context, at, spec, &mut observed).await;
+    lost_nodes::observe(context, &mut observed).await;
     Ok(Some(observed))
 }
 
@@ -366,6 +389,7 @@ pub(super) async fn observe_running_state(
         created: cluster.creation_timestamp().map(|created| created.0),
         generation: cluster.metadata.generation.unwrap_or_default(),
         version: cluster.metadata.resource_version.clone(),
+        managed_fields: cluster.managed_fields().to_vec(),
         status: cluster.status.clone().unwrap_or_default(),
         manifest: ManifestRequestAnnotations::from_cluster(cluster),
         failover_to: pending_request(cluster, ANNOTATION_FAILOVER_TO).map(str::to_owned),
@@ -428,7 +452,7 @@ fn observe_nodes(
     let instances = ordinals.into_iter().map(|ordinal| {
         let name = desired.name.instance(ordinal);
         let pod = pods.get(&name);
-        ObservedInstance { ordinal, pod: pod.cloned(), node: node_of(pod), name }
+        ObservedInstance { ordinal, pod: pod.cloned(), node: node_of(pod), name, node_lost_at: None }
     });
     let storage = (0..desired.storage_nodes).map(|id| {
         let name = desired.name.storage_node(id);

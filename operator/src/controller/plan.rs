@@ -33,6 +33,7 @@ use std::net::IpAddr;
 use crds::conditions::EventReason;
 use crds::status::{RequestedBacktrack, RequestedFailover};
 use crds::validate::ValidatedCluster;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::runtime::events::EventType;
 use node_api::{PauseRequest, SettingsUpdate};
 use serde_json::Value;
@@ -91,11 +92,17 @@ pub(crate) enum ReconcileStep {
     CloseActivator,
     /// Tells nodes the IP addresses of the storage pods.
     SendAddressHints(address_hints::HintDelivery),
-    /// Merges these fields into the spec. Later steps are skipped if the resource has changed since it was
+    /// Merges these defaults into the spec. Later steps are skipped if the resource has changed since it was
     /// observed.
     PatchSpec(Value),
+    /// Like `PatchSpec`, for values that replace a user's. The operator keeps owning these fields.
+    OverrideSpec(Value),
+    /// Replaces the resource's `managedFields`, unless the resource has changed since it was observed.
+    SetManagedFields(Vec<ManagedFieldsEntry>),
     /// Evicts the pod with this UID so that it is recreated, unless its PodDisruptionBudget forbids that.
     EvictPod { pod: String, uid: String },
+    /// Like `EvictPod`, but does not wait for the kubelet to stop the pod.
+    ForceEvictPod { pod: String, uid: String },
     /// Updates an annotation on the pod so that the kubelet resyncs its mounted Secrets.
     RefreshPod { pod: String },
     /// Sets the storage request of a PVC to a size above its volume's capacity.
@@ -157,6 +164,9 @@ pub(crate) fn plan(
     objects: Vec<DesiredObject>,
 ) -> ReconcilePlan {
     let mut steps = endpoints::steps(desired, observed);
+    // This step precedes the other patches of the resource, which change its `managedFields`.
+    steps.extend(super::field_managers::step(observed));
+    steps.extend(super::lost_nodes::steps(desired, observed));
     steps.extend(image::steps(desired, observed));
     steps.extend(node_tls::steps(desired, observed));
     if let Some(credentials) = &observed.new_credentials {

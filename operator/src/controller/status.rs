@@ -71,7 +71,7 @@ pub(crate) fn next_status(
     let old = &observed.status;
     let desired_instances =
         || observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
-    let ready = || desired_instances().filter(|instance| instance.is_ready());
+    let ready = || desired_instances().filter(|instance| observed.is_ready_and_unfenced(desired, instance));
     let voting = observed.storage.iter().filter(|node| node.is_voting()).count();
     let quorum = voting >= usize::from(write_quorum(desired));
     let writer = observed.writer(desired);
@@ -122,7 +122,7 @@ pub(crate) fn next_status(
             .filter(|_| keeps_writer),
         epoch: writer.map(|(_, epoch)| epoch_to_i64(epoch)).or(old.epoch).filter(|_| keeps_writer),
         endpoints: endpoints(desired, observed),
-        instances: observed.instances.iter().map(|i| instance_summary(i, writer.map(|(w, _)| w))).collect(),
+        instances: observed.instances.iter().map(|i| instance_summary(desired, observed, i)).collect(),
         instance_count: i32::try_from(observed.instances.iter().filter(|i| i.pod.is_some()).count())
             .unwrap_or(i32::MAX),
         selector: selector(desired),
@@ -432,8 +432,12 @@ fn selector(desired: &ValidatedCluster) -> String {
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 
-fn instance_summary(instance: &ObservedInstance, writer: Option<&ObservedInstance>) -> InstanceSummary {
-    let live_status = instance.live_status();
+fn instance_summary(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    instance: &ObservedInstance,
+) -> InstanceSummary {
+    let (live_status, writer) = (instance.live_status(), observed.writer(desired).map(|(writer, _)| writer));
     let role = match live_status.map(|status| status.role) {
         // If two instances claim to be the writer, the one with the older epoch has been fenced.
         Some(Role::Writer) if writer.is_some_and(|writer| writer.name != instance.name) => "fenced",
@@ -444,15 +448,15 @@ fn instance_summary(instance: &ObservedInstance, writer: Option<&ObservedInstanc
     let state = live_status.map_or("unreachable", |status| match status.state {
         InstanceState::Starting => "starting",
         InstanceState::Recovering => "recovering",
-        InstanceState::Available => "available",
-        InstanceState::Isolated => "isolated",
+        InstanceState::Available if !instance.lacks_write_quorum(desired) => "available",
+        InstanceState::Available | InstanceState::Isolated => "isolated",
         InstanceState::Stopping => "stopping",
     });
     InstanceSummary {
         name: instance.name.clone(),
         role: role.to_owned(),
         state: state.to_owned(),
-        ready: instance.is_ready(),
+        ready: observed.is_ready_and_unfenced(desired, instance),
         lag_milliseconds_at_most: live_status.and_then(|status| status.lag_ms).map(round_up_lag),
         zone: instance
             .pod

@@ -156,7 +156,8 @@ fn apply_slice_if_changed(
     slices.filter(|slice| needs_apply(observed, slice)).map(ReconcileStep::Apply).collect()
 }
 
-/// Plans a custom endpoint's slice, which contains the ready instances that the endpoint includes.
+/// Plans a custom endpoint's slice, which contains the ready instances that the endpoint includes. A writer that cannot
+/// commit is left out, unless no other instance remains.
 fn plan_custom_slice(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
@@ -167,10 +168,13 @@ fn plan_custom_slice(
         let writes = writer.is_some_and(|writer| writer.name == instance.name);
         instance.ordinal < desired.instances
             && custom.includes(instance.ordinal, writes)
-            && instance.is_ready()
+            && observed.is_ready_and_unfenced(desired, instance)
     });
+    let (cut_off, connected): (Vec<_>, Vec<_>) =
+        chosen.partition(|instance| instance.lacks_write_quorum(desired));
+    let chosen = if connected.is_empty() { cut_off } else { connected };
     let backends: Vec<EndpointBackend> =
-        chosen.filter_map(|instance| EndpointBackend::from_pod(instance.pod.as_ref()?)).collect();
+        chosen.into_iter().filter_map(|instance| EndpointBackend::from_pod(instance.pod.as_ref()?)).collect();
     let service = desired.name.custom_endpoint(&custom.name);
     apply_slice_if_changed(desired, observed, &service, &backends)
 }

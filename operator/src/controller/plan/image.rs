@@ -8,6 +8,7 @@ use kube::runtime::events::EventType;
 use serde_json::json;
 
 use super::ReconcileStep;
+use crate::controller::field_managers::is_image_owned;
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
 
@@ -31,7 +32,11 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
     let Some(image) = desired.image.as_ref().filter(|image| observed.image.as_ref() != Some(image)) else {
         return vec![];
     };
-    let set = ReconcileStep::PatchSpec(json!({ "image": image }));
+    // A manifest that still names the old image must get a conflict, and not undo an automatic upgrade.
+    let set = match is_image_owned(observed) {
+        true => ReconcileStep::OverrideSpec(json!({ "image": image })),
+        false => ReconcileStep::PatchSpec(json!({ "image": image })),
+    };
     let Some(old) = &observed.image else { return vec![set] };
     let text = format!("starting an automatic upgrade from {old} to {image} in the maintenance window");
     vec![
@@ -49,6 +54,7 @@ mod tests {
     use super::*;
     use crate::controller::build::ExistingWorkloads;
     use crate::controller::build::tests::shop;
+    use crate::controller::field_managers::tests::entry;
     use crate::controller::plan::tests::{IMAGE, default_spec, observed_cluster};
 
     const OPERATOR_IMAGE: &str = "example.org/borealis:9";
@@ -60,6 +66,17 @@ mod tests {
         observed.workloads = ExistingWorkloads::default();
         assert_eq!(choose_image(&shop(|_| {}), &observed, OPERATOR_IMAGE), OPERATOR_IMAGE);
         assert_eq!(choose_image(&default_spec(), &observed, OPERATOR_IMAGE), IMAGE);
+    }
+
+    #[test]
+    fn auto_upgrade_keeps_owning_an_image_that_a_user_had_set() {
+        let keeps_ownership = |manager| {
+            let mut observed = observed_cluster("Wrr");
+            observed.managed_fields = vec![entry(manager, &json!({ "f:spec": { "f:image": {} } }))];
+            let desired = shop(|spec| spec.image = Some(OPERATOR_IMAGE.to_owned()));
+            matches!(steps(&desired, &observed)[0], ReconcileStep::OverrideSpec(_))
+        };
+        assert_eq!(["helm", "unknown"].map(keeps_ownership), [true, false]);
     }
 
     #[test]

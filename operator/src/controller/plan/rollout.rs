@@ -203,7 +203,7 @@ fn instance_pods<'a>(
         pod: instance.pod.as_ref(),
         up_to_date: is_up_to_date(instance.pod.as_ref(), &observed.workloads.instances, &target_revision)
             && settings::can_apply_settings_live(desired, observed, instance),
-        is_healthy: instance.is_ready(),
+        is_healthy: observed.is_ready_and_unfenced(desired, instance),
         is_writer: writer == Some(instance.ordinal),
     })
 }

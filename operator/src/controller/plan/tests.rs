@@ -66,6 +66,7 @@ pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
         role: Default::default(),
         generation: 1,
         version: None,
+        managed_fields: vec![],
         status: AuroraClusterStatus::default(),
         manifest: Default::default(),
         failover_to: None,
@@ -123,7 +124,7 @@ pub(crate) fn instance(ordinal: u16, role: char) -> ObservedInstance {
     let node = ObservedNode::with_status(Some(NodeStatus::Instance(status)), role != 'x');
     match role {
         '-' => ObservedInstance { name, ordinal, ..ObservedInstance::default() },
-        _ => ObservedInstance { name, ordinal, pod: Some(pod), node },
+        _ => ObservedInstance { name, ordinal, pod: Some(pod), node, node_lost_at: None },
     }
 }
 
@@ -180,7 +181,9 @@ fn summary(steps: &[ReconcileStep]) -> Vec<String> {
         ReconcileStep::RecordHandled { annotation, .. } => format!("record {annotation}"),
         ReconcileStep::SendSettings { instance, .. } => format!("configure {instance}"),
         ReconcileStep::SendAddressHints(_) => "send addresses".to_owned(),
-        ReconcileStep::PatchSpec(spec) => format!("specify {spec}"),
+        ReconcileStep::PatchSpec(spec) | ReconcileStep::OverrideSpec(spec) => format!("specify {spec}"),
+        ReconcileStep::SetManagedFields(_) => "release fields".to_owned(),
+        ReconcileStep::ForceEvictPod { pod, .. } => format!("abandon {pod}"),
         ReconcileStep::EvictPod { pod, .. } => format!("replace {pod}"),
         ReconcileStep::RefreshPod { pod } => format!("refresh {pod}"),
         ReconcileStep::ExpandClaim { claim, .. } => format!("grow {claim}"),
@@ -492,4 +495,26 @@ fn claims_belong_to_the_cluster_only_while_the_spec_deletes_them() {
     assert!(!awaits_deletion(&observed));
     observed.claims = Some(vec![claim("a", Some("deleted"))]);
     assert!(awaits_deletion(&observed));
+}
+
+#[test]
+fn custom_endpoint_avoids_writers_that_cannot_commit() {
+    let targets = |mode, connections: [u8; 3]| {
+        let desired = shop(|spec| {
+            (spec.mode, spec.endpoints) = (mode, [("all".to_owned(), Default::default())].into())
+        });
+        let mut observed = observed_cluster("WWW");
+        set_epoch(&mut observed, 1, 2);
+        set_published_writer(&mut observed, "shop-1 10.0.0.2", 2);
+        for (instance, count) in observed.instances.iter_mut().zip(connections) {
+            if let Some(NodeStatus::Instance(status)) = &mut instance.node.status {
+                status.storage_nodes = Some(count);
+            }
+        }
+        let all = summary(&endpoints::steps(&desired, &observed));
+        all.iter().find_map(|step| step.strip_prefix("apply shop-custom-all ")).map(str::to_owned).unwrap()
+    };
+    assert_eq!(targets(ClusterMode::MultiMaster, [3, 4, 6]), "shop-1,shop-2");
+    assert_eq!(targets(ClusterMode::MultiMaster, [3, 3, 3]), "shop-0,shop-1,shop-2", "reads still work");
+    assert_eq!(targets(ClusterMode::SingleMaster, [6, 6, 6]), "shop-1", "the others are fenced");
 }

@@ -29,12 +29,12 @@ impl WriterHealth {
                 observed.instances.iter().filter(|one| one.accepts_writes()).collect()
             }
         };
-        let (required, total) = (usize::from(write_quorum(desired)), desired.storage_nodes);
+        let (required, total) = (write_quorum(desired), desired.storage_nodes);
         let disconnected = writers.iter().filter_map(|writer| {
             // An older image does not report its connections, so only the storage nodes' health counts for it.
-            let connected = usize::from(writer.live_status()?.storage_nodes?);
+            let connected = writer.live_status()?.storage_nodes?;
             let name = &writer.name;
-            (connected < required).then(|| {
+            writer.lacks_write_quorum(desired).then(|| {
                 let text = format!(
                     "{name} is connected to {connected} of {total} storage nodes, and a commit needs {required}"
                 );
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
     use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::shop;
-    use crate::controller::plan::tests::{IMAGE, observed_cluster};
+    use crate::controller::plan::tests::{IMAGE, observed_cluster, set_epoch};
     use crate::controller::status::{next_status, transition_events};
 
     /// Returns the phase, the ready instances, `Ready`, `WriterAvailable` and the events of a cluster that was available, and whose
@@ -141,6 +141,25 @@ mod tests {
         let single = |connections| summary(ClusterMode::SingleMaster, connections, 6);
         assert_eq!(single([Some(4), Some(6), Some(6)]), AVAILABLE);
         assert_eq!(single([Some(3), Some(6), Some(6)]), format!("QuorumLost 2/3 {DISCONNECTED}"));
+    }
+
+    #[test]
+    fn isolated_former_writer_is_not_ready() {
+        let mut observed = observed_cluster("WW");
+        observed.status.phase = "Available".to_owned();
+        set_epoch(&mut observed, 1, 2);
+        if let Some(NodeStatus::Instance(status)) = &mut observed.instances[0].node.status {
+            status.storage_nodes = Some(0);
+        }
+        let status =
+            next_status(&shop(|spec| spec.instances = 2), &observed, &ReconcileOutcome::default(), IMAGE);
+        assert_eq!((status.phase.as_str(), status.ready.as_str()), ("Degraded", "1/2"));
+        assert_eq!(find_condition(&status, ConditionType::Ready).reason, "InstancesUnavailable");
+        let former = &status.instances[0];
+        assert_eq!(
+            (former.role.as_str(), former.state.as_str(), former.ready),
+            ("fenced", "isolated", false)
+        );
     }
 
     #[test]
