@@ -6,9 +6,9 @@
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
 //! | 4 | reserved ranges of AUTO_INCREMENT values, [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
-//! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], dead ranges and the [`BINARY_LOG`] |
+//! | 5 | indexes with [`UNICODE_WEIGHTS`], fault rules, [`COMPUTED_COLUMNS`], dead ranges and the [`BINARY_LOG`] |
 //! | 6 | inbound [`REPLICATION`] and blue/green deployments |
-//! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log, [`TEMPLATES`] and [`DATABASE_FAULT_RULES`] |
+//! | 7 | the [`SOURCE_IDENTITY`] of replicated transactions in the binary log, template databases and fault rules for a database |
 //! | 8 | indexes with [`CHARSET_WEIGHTS`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
@@ -42,8 +42,6 @@ pub const TOKENIZER_OPTIONS: u8 = 4;
 pub const ARRAY_INDEX_ENTRIES: u8 = 4;
 /// The format version that adds indexes with Unicode's collation weights ([`crate::sort_order`]).
 pub const UNICODE_WEIGHTS: u8 = 5;
-/// The format version whose instances apply `node_fault_rules::rules`.
-pub const FAULT_RULES: u8 = 5;
 /// The format version that adds [`node_sql_types::schema::ColumnDef::is_computed_on_read`].
 pub const COMPUTED_COLUMNS: u8 = 5;
 /// The format version that adds `node_binlog_store`.
@@ -52,10 +50,6 @@ pub const BINARY_LOG: u8 = 5;
 pub const REPLICATION: u8 = 6;
 /// The format version whose binary log keeps the server ID and the GTID of a replicated transaction.
 pub const SOURCE_IDENTITY: u8 = 7;
-/// The format version whose instances renumber the rows of a table without a primary key after RESET DATABASE.
-pub const TEMPLATES: u8 = 7;
-/// The format version whose instances limit a fault rule to its database.
-pub const DATABASE_FAULT_RULES: u8 = 7;
 /// The format version that adds indexes with MySQL's weights for the other character sets ([`crate::sort_order`]).
 pub const CHARSET_WEIGHTS: u8 = 8;
 /// The highest format version that this build can read.
