@@ -40,8 +40,6 @@ mod tests;
 mod virtual_columns;
 mod virtual_table;
 
-pub use node_sql_parser::lexer::decode_statement;
-
 pub use binary_log::BinaryLogAgent;
 pub use events::EventScheduler;
 pub use information_schema::conflicts::ConflictDescription;

@@ -8,6 +8,7 @@
 )]
 
 pub mod ast;
+pub mod client_text;
 pub mod column_types;
 pub mod credentials;
 mod deprecations;

@@ -10,7 +10,6 @@ use node_mysql::{
     Column, ConnectionInfo, EventWriter, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata,
     ResultWriter, SessionChange, SessionStatus, StatementOutcome,
 };
-use node_sql::decode_statement;
 use node_sql::session::{
     ChangeTracker, EventSink, ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion,
 };
@@ -308,15 +307,13 @@ impl Handler for SqlHandler {
     }
 
     fn query(&mut self, sql: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
-        let (client, _) = self.session.charsets();
-        let sql = client.map_or_else(|| decode_statement(sql), |charset| charset.decode(sql));
+        let sql = self.session.decode_statement(sql);
         let multi_statements = self.multi_statements;
         self.run_statement(out, |session, sink| session.query(&sql, multi_statements, sink))
     }
 
     fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<PreparedMetadata<'_>, MysqlError> {
-        let (client, _) = self.session.charsets();
-        let sql = client.map_or_else(|| decode_statement(sql), |charset| charset.decode(sql));
+        let sql = self.session.decode_statement(sql);
         let prepared = self.session.prepare(&sql).inspect_err(|error| self.stats.record_error(error.code));
         let prepared = prepared.map_err(to_mysql_error)?;
         let Ok(parameters) = u16::try_from(prepared.parameters) else {

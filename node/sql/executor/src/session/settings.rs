@@ -1,9 +1,12 @@
 //! The SET statement: system variables, user variables, character sets and transaction characteristics. Also
 //! the settings that apply when a client connects.
 
+use std::borrow::Cow;
+
 use node_sql_catalog::plan::{SetItem, SetValue};
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_parser::ast::VariableScope;
+use node_sql_parser::client_text::decode_client_text;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::isolation::IsolationLevel;
 use node_sql_types::types::Value;
@@ -17,6 +20,15 @@ fn is_gtid_purged(scope: VariableScope, name: &str) -> bool {
 }
 
 impl Session {
+    /// Converts a statement from `character_set_client`.
+    pub fn decode_statement<'s>(&self, sql: &'s [u8]) -> Cow<'s, str> {
+        let (charset, mode) = {
+            let variables = &self.context.session.lock().variables;
+            (variables.charsets().0, variables.sql_mode())
+        };
+        decode_client_text(sql, charset, mode)
+    }
+
     /// Applies the collation that the client requested at login, or the server's collation if
     /// `character_set_client_handshake` is OFF.
     pub fn negotiate_collation(&mut self, requested: u16) {
