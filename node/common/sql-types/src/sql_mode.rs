@@ -142,6 +142,11 @@ impl SqlMode {
         self.0 & Self::SYNTAX_MODES.0 != 0
     }
 
+    /// Replaces the modes that change how a statement is parsed by those of `other`.
+    pub const fn with_syntax_of(self, other: Self) -> Self {
+        self.difference(Self::SYNTAX_MODES).union(other.intersection(Self::SYNTAX_MODES))
+    }
+
     /// Returns the names of the modes that are on, in MySQL's order.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         MODE_NAMES.iter().filter(move |(mode, _)| self.contains(*mode)).map(|(_, name)| *name)

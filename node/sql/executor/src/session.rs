@@ -311,7 +311,7 @@ impl Session {
             return Err(SqlError::unknown_statement(handle.to_string(), "mysqld_stmt_execute"));
         };
         prepared.count_execution();
-        self.with_default_database(&prepared.database, |session| {
+        self.with_prepared_settings(&prepared, |session| {
             session.run(
                 &prepared.text,
                 Some(BindValues {
@@ -423,18 +423,24 @@ impl Session {
 
     // ---- helpers shared by all statement types ----
 
-    /// Runs `body` with another default database, then restores the previous one unless `body` changed it.
-    fn with_default_database<T>(
+    /// Runs `body` with the default database and the syntax with which a statement was prepared. It keeps a default
+    /// database that `body` has selected.
+    fn with_prepared_settings<T>(
         &mut self,
-        database: &Option<String>,
+        prepared: &PreparedStatement,
         body: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let own = {
+        let PreparedStatement { text, database, sql_mode, collation, .. } = prepared;
+        let (own, replaced) = {
             let mut session = self.context.session.lock();
-            (session.database != *database)
-                .then(|| std::mem::replace(&mut session.database, database.clone()))
+            let own = (session.database != *database)
+                .then(|| std::mem::replace(&mut session.database, database.clone()));
+            (own, session.variables.apply_prepared_syntax(text, *sql_mode, *collation))
         };
         let result = body(self);
+        if let Some(replaced) = replaced {
+            self.context.session.lock().variables.restore_after_hints(replaced);
+        }
         if let Some(own) = own {
             let mut session = self.context.session.lock();
             if session.database == *database {

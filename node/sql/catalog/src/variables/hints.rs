@@ -1,8 +1,12 @@
-//! Sets session variables for the duration of one statement, as the hint `SET_VAR` requests.
+//! Sets session variables for the duration of one statement, as the hint `SET_VAR` requests or as they were when
+//! the statement was prepared.
 
 use node_sql_parser::ast::VariableScope;
+use node_sql_parser::lexer::{TokenKind, tokenize};
 use node_sql_parser::variable_hints;
+use node_sql_types::collation::Collation;
 use node_sql_types::error::SqlResult;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 use super::{AssignedValue, SessionVariables};
@@ -29,6 +33,31 @@ impl SessionVariables {
             values.push((name, value));
         }
         Ok((!values.is_empty()).then(|| self.swap_values(values)))
+    }
+
+    /// Restores the syntax modes and the collation with which a statement was prepared, if they have changed since.
+    /// Pass the result to [`Self::restore_after_hints`].
+    pub fn apply_prepared_syntax(
+        &mut self,
+        sql: &str,
+        mode: SqlMode,
+        collation: Collation,
+    ) -> Option<ReplacedVariables> {
+        let mode = self.sql_mode().with_syntax_of(mode);
+        if mode == self.sql_mode() && collation == self.connection_collation() {
+            return None;
+        }
+        // A statement that reads or sets system variables must see the current ones.
+        let tokens = tokenize(sql, mode).ok()?;
+        if tokens[0].tok.is_any_word(&["SET", "SHOW"])
+            || tokens.iter().any(|token| token.tok == TokenKind::AtAt)
+        {
+            return None;
+        }
+        Some(self.swap_values(vec![
+            ("sql_mode", Some(mode.difference(SqlMode::ANSI).to_string().into())),
+            ("collation_connection", Some(collation.name().into())),
+        ]))
     }
 
     /// Ends the effect of [`Self::apply_hints`].

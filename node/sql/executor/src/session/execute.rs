@@ -638,7 +638,7 @@ impl Session {
             let session = self.context.session.lock();
             using.iter().map(|name| session.user_variable(name).cloned().unwrap_or(Value::Null)).collect()
         };
-        self.with_default_database(&prepared.database, |session| {
+        self.with_prepared_settings(&prepared, |session| {
             session.run_named_statement(&prepared, &parameters, using, sink)
         })
     }

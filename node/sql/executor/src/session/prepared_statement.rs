@@ -7,22 +7,29 @@ use node_error_codes::ER_MAX_PREPARED_STMT_COUNT_REACHED;
 use node_locks::Mutex;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::parameters::{ParameterContext, ParameterType};
+use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 
 /// Counts towards `max_prepared_stmt_count` until it is dropped, however its session ends.
 pub(super) struct PreparedStatement {
     pub(super) text: String,
     /// The default database in which the statement's names resolve.
     pub(super) database: Option<String>,
+    /// The settings with which the statement was parsed.
+    pub(super) sql_mode: SqlMode,
+    pub(super) collation: Collation,
     pub(super) retained: RetainedTypes,
     instance: Arc<InstanceState>,
 }
 
 impl PreparedStatement {
     pub(super) fn new(text: &str, context: &SessionContext) -> SqlResult<Self> {
-        let (database, limit) = {
+        let (database, sql_mode, collation, limit) = {
             let session = context.session.lock();
-            (session.database.clone(), session.variables.get_int("max_prepared_stmt_count").unsigned_abs())
+            let variables = &session.variables;
+            let limit = variables.get_int("max_prepared_stmt_count").unsigned_abs();
+            (session.database.clone(), variables.sql_mode(), variables.connection_collation(), limit)
         };
         let counters = &context.instance.counters.prepared_statements;
         counters.prepares.fetch_add(1, Ordering::Relaxed);
@@ -35,6 +42,8 @@ impl PreparedStatement {
         Ok(Self {
             text: text.to_owned(),
             database,
+            sql_mode,
+            collation,
             retained: RetainedTypes::default(),
             instance: context.instance.clone(),
         })
