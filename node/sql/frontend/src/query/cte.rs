@@ -189,7 +189,8 @@ impl Binder<'_> {
     fn with_initial_recursion_level(&mut self, rows: Sql, columns: &[ColumnMeta]) -> Sql {
         let alias = self.new_alias("u");
         let column = |(n, column): (usize, &ColumnMeta)| {
-            sql!("{}.c{}{} AS c{},", &alias, n, Sql::collation(column.ty.sqlite_collation()), n)
+            let collation = if column.ty == ColumnType::Json { "json" } else { column.ty.sqlite_collation() };
+            sql!("{}.c{}{} AS c{},", &alias, n, Sql::collation(collation), n)
         };
         let columns = Sql::join(columns.iter().enumerate().map(column), "");
         sql!("SELECT {}'1'{} AS level FROM ({}) AS {}", columns, Sql::collation("same"), rows, alias)

@@ -169,11 +169,10 @@ impl Binder<'_> {
         Ok(Sql::join(terms, ","))
     }
 
-    /// Sorts a TIMESTAMP column by its instants. Groups and windows compare local times, as in MySQL.
+    /// Sorts a TIMESTAMP column by its instants. Groups, and windows over a join, compare local times, as in MySQL.
     fn utc_order_term(&self, value: &TypedExpr, item: &OrderItem) -> Option<Sql> {
-        let utc = self
-            .utc_column(value)
-            .filter(|_| !self.has_aggregates() && self.scope().window_clause.is_none())?;
+        let is_joined_window = self.scope().window_clause.is_some() && self.scope().tables.len() > 1;
+        let utc = self.utc_column(value).filter(|_| !self.has_aggregates() && !is_joined_window)?;
         Some(sql!("{}{}", utc, direction(item)))
     }
 
