@@ -55,8 +55,6 @@ pub(crate) enum SourceDdlLogging {
     Copied(Origin, ReplicatedTransaction),
     /// With the rows that follow it, by the applier.
     WithRows,
-    /// Like a client's statement, because an instance of an earlier release could not read its identity.
-    AsOwn,
 }
 
 /// What a replication source's statement brings along.
@@ -118,7 +116,7 @@ impl LoggedDdl {
                 return Ok(txn.log(*origin, &Change::Replicated(copy))?);
             }
             Some(SourceDdlLogging::WithRows) => return Ok(()),
-            Some(SourceDdlLogging::AsOwn) | None => {}
+            None => {}
         }
         let change = DefinitionChange::read(self, txn, engine)?;
         let change = change.as_ref();

@@ -17,7 +17,6 @@ use node_store_api::keys::{ROW_INDEX, index_range};
 use node_store_api::row_store::{Key, ReadMode, StoreTxn};
 use node_tables::catalog_rows::{database_key, table_key, table_version_stamp};
 use node_tables::definition::{IndexDef, TableDef};
-use node_tables::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
 
 use super::DdlExecutor;
 use super::alter_algorithm::Alteration;
@@ -197,6 +196,11 @@ fn check_unchanged(table: &TableDef, stamp: u64) -> SqlResult<()> {
     if table_version_stamp(table) == stamp { Ok(()) } else { Err(SqlError::ddl_wait_timeout(table.id)) }
 }
 
+/// Returns whether an index needs values that the rows may lack.
+fn indexes_virtual_column(table: &TableDef) -> bool {
+    table.indexes.iter().flat_map(|index| &index.columns).any(|at| table.columns[*at].is_computed_on_read)
+}
+
 impl DdlExecutor<'_> {
     /// Executes an ALTER TABLE. All actions take effect in one transaction, after any rows and index entries
     /// have been written.
@@ -324,14 +328,6 @@ impl DdlExecutor<'_> {
         if is_required && table.primary().is_none() { Err(SqlError::table_without_pk()) } else { Ok(()) }
     }
 
-    /// Returns whether an index, or an instance of an earlier release, needs values that the rows may lack.
-    fn must_store_virtual_columns(&self, table: &TableDef) -> SqlResult<bool> {
-        let mut indexed = table.indexes.iter().flat_map(|index| &index.columns);
-        Ok(indexed.any(|at| table.columns[*at].is_computed_on_read)
-            || table.computes_columns_on_read()
-                && !self.host.all_instances_support_format(COMPUTED_COLUMNS)?)
-    }
-
     /// Computes the new definition of a locked table, which has a new ID if the rows must be copied.
     fn plan_definition(
         &mut self,
@@ -341,13 +337,11 @@ impl DdlExecutor<'_> {
         copies: bool,
     ) -> SqlResult<TableDef> {
         let mut new = self.target_definition(txn, old, request)?;
-        let copies = copies || self.must_store_virtual_columns(&new)?;
+        let copies = copies || indexes_virtual_column(&new);
         if copies {
             new.columns.iter_mut().for_each(|column| column.is_computed_on_read = false);
         }
-        // A rebuild must not fail during an upgrade, so it keeps the old options until the upgrade has ended.
-        let rebuilds_all =
-            copies && !request.is_upgrade() && self.host.all_instances_support_format(TOKENIZER_OPTIONS)?;
+        let rebuilds_all = copies && !request.is_upgrade();
         self.record_tokenizer_options(&mut new, |index| {
             rebuilds_all || old.indexes.iter().all(|other| other.id != index.id)
         });

@@ -26,7 +26,6 @@ use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::replication::TransactionTimes;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::name_case::fold_name;
-use node_tables::format_versions::SOURCE_IDENTITY;
 
 use super::deployment::{Deployment, now_ms};
 use super::insert_order::InsertOrder;
@@ -90,8 +89,6 @@ pub(super) struct Applier<'a> {
     lineage_read_for: HashSet<(u32, u32, bool)>,
     /// The GTIDs of former identities that the volume has, but the progress lacks.
     inherited_gtids: GtidSet,
-    /// False until all instances can read a log with the source's server IDs and GTIDs.
-    keeps_identity: bool,
     /// The GTIDs in the open commit that the log will not get.
     unlogged: GtidSet,
     /// Whether the last event was a heartbeat or the end of a transaction, after which the source may have no more.
@@ -154,7 +151,6 @@ impl<'a> Applier<'a> {
             inherited_gtids: GtidSet::default(),
             session,
             stream,
-            keeps_identity: false,
             unlogged: GtidSet::default(),
             may_be_at_end: false,
             file: progress.applied.file.clone(),
@@ -397,8 +393,6 @@ impl<'a> Applier<'a> {
             self.session.instance().applier.lock().applying = Some(times);
             self.publish_lag(self.stream.age(micros));
         }
-        self.keeps_identity = self.keeps_identity
-            || self.session.instance().host.all_instances_support_format(SOURCE_IDENTITY)?;
         let identity = SourceIdentity { server_id: event.header().server_id(), gtid };
         let own = self.session.instance().variables.log_settings(0);
         self.refresh_lineage(identity.server_id, &own)?;
@@ -446,7 +440,6 @@ impl<'a> Applier<'a> {
         match (transaction.skip_reason, identity.gtid) {
             (Some(SkipReason::Cloned), Some((source, number))) => self.unlogged.insert(source, number),
             (Some(SkipReason::Known | SkipReason::Cloned), _) => {}
-            _ if !self.keeps_identity => {}
             _ => {
                 self.open_transaction()?;
                 let variables = &self.session.instance().variables;
@@ -538,7 +531,6 @@ impl<'a> Applier<'a> {
         self.publish_lag(self.stream.age(micros));
         self.publish_task(Arc::new(ApplierTask::Statement(first_words(text))));
         let logging = match end {
-            _ if !self.keeps_identity => SourceDdlLogging::AsOwn,
             None => SourceDdlLogging::WithRows,
             Some(_) => {
                 let (origin, statement) = copy_statement(event, query, original_micros, false);

@@ -1,7 +1,5 @@
 //! Server options that take effect as cluster parameters.
 
-use node_tables::format_versions::TOKENIZER_OPTIONS;
-
 use crate::tests::{CollectedResults, TestClient, TestServer};
 
 fn search(client: &mut TestClient, table: &str, text: &str) -> String {
@@ -41,17 +39,6 @@ fn ngram_token_size_sets_the_length_of_tokens() {
     client.run("INSERT INTO t VALUES (1, 'xyzw'), (2, 'xy'), (3, 'qxyz')");
     let found = ["xy", "xy*", "xyz", "xyzw"].map(|text| search(&mut client, "t", text));
     assert_eq!(found, ["", "1 3", "1 3", "1"]);
-}
-
-#[test]
-fn tokenizer_options_are_not_stored_until_all_instances_read_them() {
-    let mut client = TestServer::with_peer_format(TOKENIZER_OPTIONS - 1).client();
-    client.run("CREATE TABLE t (id INT PRIMARY KEY, body TEXT, other TEXT, FULLTEXT (body))");
-    client.run("INSERT INTO t VALUES (1, 'about', ''); SET innodb_ft_enable_stopword = OFF");
-    assert_eq!(client.error("CREATE TABLE u LIKE t").0, 1235);
-    assert_eq!(client.error("ALTER TABLE t ADD FULLTEXT (other)").0, 1235);
-    client.run("ALTER TABLE t FORCE; CREATE TABLE plain (id INT PRIMARY KEY)");
-    assert_eq!(search(&mut client, "t", "about"), "");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use node_sql_types::accounts::AccountName;
 use node_store_api::row_store::{Key, ReadMode, RowStore, TxnOptions};
 use node_tables::catalog_rows::{account_key, decode, event_key, pending_ddl_range, routine_key, table_key};
 use node_tables::definition::TableDef;
-use node_tables::format_versions::{COMPUTED_COLUMNS, MAX_SUPPORTED};
+use node_tables::format_versions::MAX_SUPPORTED;
 
 use crate::tests::{TestClient, TestServer};
 
@@ -127,16 +127,16 @@ fn name_of_an_unfilled_table_can_be_reused() {
 }
 
 #[test]
-fn virtual_column_is_added_without_a_rebuild_once_all_instances_can_compute_it() {
-    let results = [COMPUTED_COLUMNS - 1, COMPUTED_COLUMNS].map(|format| {
-        let server = TestServer::with_peer_format(format);
+fn virtual_column_is_added_without_a_rebuild() {
+    let results = ["ALGORITHM = COPY", "ALGORITHM = INSTANT"].map(|algorithm| {
+        let server = TestServer::new();
         let mut client = server.client();
         client.run("CREATE TABLE t (id INT PRIMARY KEY)");
         client.run("INSERT INTO t WITH RECURSIVE s (n) AS (SELECT 1 UNION SELECT n + 1 FROM s WHERE n < 500) SELECT n FROM s");
         let table_id = || decode::<TableDef>(&row_of(&server, &table_key("test", "t"))).expect("a table").id;
         let before = table_id();
-        client.run("ALTER TABLE t ADD twice INT AS (2 * id)");
-        assert_eq!(table_id() == before, format == COMPUTED_COLUMNS);
+        client.run(&format!("ALTER TABLE t ADD twice INT AS (2 * id), {algorithm}"));
+        assert_eq!(table_id() == before, algorithm.ends_with("INSTANT"));
         ["CHECK TABLE t", "CHECKSUM TABLE t", "SELECT SUM(a.twice) FROM t a JOIN t b USING (twice)"].map(|sql| client.rows(sql))
     });
     assert_eq!(results[0], results[1]);
