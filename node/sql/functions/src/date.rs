@@ -62,12 +62,6 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let exact = parts.filter(|(_, rest)| !rest.contains(|c| matches!(c, '1'..='9')));
         Ok(exact.map_or(&*text, |(short, _)| short).into())
     }),
-    ("round_datetime", |args, _| {
-        let (text, digits) = (args.text(0)?, precision_arg(args, 1));
-        Ok(parse_datetime(&text)
-            .map_or_else(|| text.into_owned(), |it| it.round(digits).format(digits))
-            .into())
-    }),
     ("date_operand", |args, ctx| {
         // Converts a value for comparison with a DATE. Midnight becomes a plain date, so that an index can be
         // used.

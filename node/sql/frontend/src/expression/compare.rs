@@ -4,7 +4,6 @@ mod dates;
 mod in_predicates;
 mod like_and_between;
 mod numbers;
-mod rounded_lookups;
 mod rows;
 mod years;
 

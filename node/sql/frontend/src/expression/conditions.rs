@@ -33,11 +33,11 @@ pub(super) fn evaluate_only_if_needed(operand: &Sql) -> Sql {
 
 impl Binder<'_> {
     /// Binds a WHERE or ON condition.
-    pub(crate) fn bind_filter(&mut self, filter: &Expr) -> SqlResult<Sql> {
+    pub(crate) fn bind_filter(&mut self, expr: &Expr) -> SqlResult<Sql> {
         let mut conjuncts = Vec::new();
-        for expr in filter.split_operands(BinaryOp::And) {
+        for expr in expr.split_operands(BinaryOp::And) {
             let (calls, uses) = (self.volatility.nondeterministic_calls(), self.assignments.uses);
-            let sql = self.bind_rounded_lookup(expr, filter)?.map_or_else(|| self.bind_conjunct(expr), Ok)?;
+            let sql = self.bind_conjunct(expr)?;
             let depends_on_order = self.assignments.uses > uses
                 || self.volatility.nondeterministic_calls() > calls && !expr.has_subquery();
             conjuncts.push(Conjunct { expr, sql, depends_on_order });
