@@ -104,6 +104,20 @@ fn restored_cluster_applies_only_what_it_lacks_by_position() {
 }
 
 #[test]
+fn transactions_of_an_abandoned_restore_return_once() {
+    let pair = FallbackPair::up(ANONYMOUS, ANONYMOUS);
+    pair.insert(1, "1");
+    pair.cluster.playground(&["snapshot", "first"]);
+    pair.cluster.playground(&["restore", "first"]);
+    pair.let_fallback_follow();
+    pair.insert(2, "1,2");
+    pair.cluster.playground(&["restore", "first"]);
+    pair.let_fallback_follow();
+    wait_for_rows(&mut pair.replay_on(&pair.cluster), "1,2");
+    pair.insert(3, "1,2,3");
+}
+
+#[test]
 fn restored_cluster_that_keeps_its_server_id_applies_only_what_it_lacks() {
     check_restores_in_a_row("  parameters: {binlog_format: ROW, server_id: '77'}\n", ANONYMOUS);
 }

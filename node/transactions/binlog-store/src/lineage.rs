@@ -38,7 +38,7 @@ pub enum Provenance {
     Own,
     /// A former identity, before the volume was copied.
     Inherited,
-    /// A former identity, after the volume was copied. The volume lacks its changes.
+    /// A former identity after the volume was copied, or an abandoned copy of it. The volume lacks its changes.
     Diverged,
 }
 
@@ -121,6 +121,7 @@ impl Lineage {
                     "which a Borealis cluster made before this one's binary log began (release 0.4.0 and earlier did \
                      not record every cluster from which one was restored)",
                 )),
+                false if self.may_be_abandoned(arrival) => Ok(Provenance::Diverged),
                 false => Ok(Provenance::Foreign),
             };
         };
@@ -147,6 +148,17 @@ impl Lineage {
         is_from_borealis
             && self.ancestors.iter().any(is_older)
             && self.ancestors.iter().all(|it| it.source != sender.0)
+    }
+
+    /// Returns whether an anonymous transaction may be from a sibling: an earlier copy of the same data, which this volume
+    /// has replaced. Nothing of that identity is in the copied data, and no running server has its ID.
+    fn may_be_abandoned(&self, arrival: &Arrival) -> bool {
+        let Arrival { identity: SourceIdentity { server_id, gtid }, mark, sender, .. } = *arrival;
+        gtid.is_none()
+            && is_default_server_id(server_id)
+            && u64::from(server_id) != sender.1
+            && self.ancestors.iter().all(|it| it.source != sender.0)
+            && self.ancestors.iter().any(|it| mark.seconds() <= it.replaced.into())
     }
 
     /// Returns `None` unless the transaction may be from the current identity.
@@ -291,6 +303,13 @@ mod tests {
         assert_eq!(classify(anonymous(30, mark(210))), Some(Foreign));
         let same_id = Arrival { sender: (FALLBACK, FORMER_ID.into()), ..anonymous(FORMER_ID, mark(150)) };
         assert_eq!(classify(same_id), Some(Foreign));
+    }
+
+    #[test]
+    fn earlier_transactions_of_an_unknown_cluster_may_be_those_of_an_abandoned_copy() {
+        let sibling_id = crate::default_server_id(SourceId(3));
+        assert_eq!(classify(anonymous(sibling_id, mark(250))), Some(Diverged));
+        assert_eq!(classify(anonymous(sibling_id, mark(400))), Some(Foreign));
     }
 
     #[test]
