@@ -93,6 +93,14 @@ fn concurrent_inserts_never_conflict(writers: &mut [Conn; 3], table: &str) {
     assert!(query_value(writer, &format!("SELECT MAX(id) DIV COUNT(*) FROM {table}")) < 16, "IDs are wasted");
 }
 
+fn ids_are_reserved_before_a_trigger_locks_rows(writer: &mut Conn) {
+    run(writer, "CREATE TABLE counted LIKE item");
+    let next = "SELECT auto_increment FROM information_schema.tables WHERE table_name = 'counted'";
+    run(writer, &format!("CREATE TRIGGER peek BEFORE INSERT ON counted FOR EACH ROW SET NEW.n = ({next})"));
+    run(writer, &insert("counted", 0, 3));
+    assert_eq!(query_text(writer, "SELECT GROUP_CONCAT(id, '=', n > 3) FROM counted"), "1=1,2=1,3=1");
+}
+
 /// Without a link, a reserved range can contain a value that another writer has generated but not committed.
 fn unlinked_writers_conflict_instead_of_sharing_an_id(
     cluster: &PlaygroundFixture,
@@ -134,6 +142,7 @@ fn rows_of_one_insert_get_consecutive_ids_on_every_writer() {
     steps_agree_with_the_ids(b);
     new_start_value_applies_to_all_writers(a, b);
     reservation_avoids_uncommitted_ids(a, b);
+    ids_are_reserved_before_a_trigger_locks_rows(a);
     TABLES.iter().for_each(|table| concurrent_inserts_never_conflict(&mut writers, table));
 
     cluster.playground(&["partition", "it-0", "it-1"]);

@@ -37,6 +37,7 @@ impl DmlExecutor<'_> {
         match &insert.source {
             InsertSource::Rows(rows) => {
                 state.rows = Some(rows.len());
+                self.reserve_before_triggers(insert, &mut state)?;
                 for row in rows {
                     self.evaluate_and_insert_row(insert, row, self.values, &mut state)?;
                 }
@@ -326,30 +327,7 @@ impl DmlExecutor<'_> {
             return Ok(value);
         }
         if state.reserved == 0 {
-            if let Some(next) = table.auto_increment {
-                // ALTER TABLE may have raised AUTO_INCREMENT after values were first allocated.
-                self.store.advance_auto_increment(table.id, next.saturating_sub(1));
-            }
-            let writer = self.row_writer(table);
-            let ordinal = table.auto_increment_column().unwrap_or(0);
-            // A test changes the IDs to learn which values derive from them. Small types have none to spare.
-            let skipped = self.engine.context.instance.faults.tracer.take_skipped_ids(table.id);
-            if skipped > 0 {
-                let is_small = matches!(column.ty, ColumnType::Int { kind, .. } if kind.range(false).1 < i128::from(u16::MAX));
-                let last = writer.largest_auto_increment(ordinal)?;
-                self.store.advance_auto_increment(
-                    table.id,
-                    last.saturating_add(if is_small { 1 } else { skipped }),
-                );
-            }
-            let count = state.next_reservation_size();
-            let at_least = state.explicit;
-            let mut last_used =
-                || writer.largest_auto_increment(ordinal).map(|largest| largest.max(at_least));
-            let is_only_row = count == 1 && row == 1;
-            (state.next, state.step) =
-                self.reserve_auto_increment(table, count, is_only_row, &mut last_used)?;
-            state.reserved = count;
+            self.reserve_for_remaining_rows(table, column, state)?;
         }
         // As in MySQL, once the counter reaches the maximum of the column's type, that value is generated
         // repeatedly, except for BIGINT UNSIGNED.
@@ -367,6 +345,52 @@ impl DmlExecutor<'_> {
         state.is_exhausted = i128::from(generated) >= last;
         self.convert_value(integer_value(generated.into()), column, row, true)
             .map_err(|_| auto_increment_exhausted_error())
+    }
+
+    fn reserve_for_remaining_rows(
+        &self,
+        table: &TableDef,
+        column: &ColumnDef,
+        state: &mut InsertState,
+    ) -> SqlResult<()> {
+        if let Some(next) = table.auto_increment {
+            // ALTER TABLE may have raised AUTO_INCREMENT after values were first allocated.
+            self.store.advance_auto_increment(table.id, next.saturating_sub(1));
+        }
+        let writer = self.row_writer(table);
+        let ordinal = table.auto_increment_column().unwrap_or(0);
+        // A test changes the IDs to learn which values derive from them. Small types have none to spare.
+        let skipped = self.engine.context.instance.faults.tracer.take_skipped_ids(table.id);
+        if skipped > 0 {
+            let is_small = matches!(column.ty, ColumnType::Int { kind, .. } if kind.range(false).1 < i128::from(u16::MAX));
+            let last = writer.largest_auto_increment(ordinal)?;
+            self.store
+                .advance_auto_increment(table.id, last.saturating_add(if is_small { 1 } else { skipped }));
+        }
+        let count = state.next_reservation_size();
+        let at_least = state.explicit;
+        let mut last_used = || writer.largest_auto_increment(ordinal).map(|largest| largest.max(at_least));
+        let is_only_row = count == 1 && state.row_number == 1;
+        (state.next, state.step) = self.reserve_auto_increment(table, count, is_only_row, &mut last_used)?;
+        state.reserved = count;
+        Ok(())
+    }
+
+    /// Reserves the IDs of several rows before a BEFORE trigger runs. In multi-master mode a reservation takes a
+    /// commit, during which other writers would change the rows that the trigger has locked.
+    fn reserve_before_triggers(&self, insert: &Insert, state: &mut InsertState) -> SqlResult<()> {
+        let table = &insert.table;
+        if state.rows > Some(1)
+            && self.store.auto_increment_step().0 > 1
+            && has_before_trigger(table, TriggerEvent::Insert)
+            && let Some(position) = table.auto_increment_column()
+            && !insert.columns.contains(&position)
+        {
+            state.row_number = 1;
+            self.reserve_for_remaining_rows(table, &table.columns[position], state)?;
+            state.row_number = 0;
+        }
+        Ok(())
     }
 
     /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next. `is_only_row` says
