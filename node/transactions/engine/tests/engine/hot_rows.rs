@@ -129,13 +129,14 @@ fn proposed_group_has_no_successor_in_multi_master_mode() {
 #[test]
 fn proposal_of_a_group_has_its_read_ranges() {
     let instance = FakeVolume::new().instance(ClusterMode::MultiMaster, 0, 1 << 20);
-    instance.engine.begin_purging();
     instance.put(&key(HOT), "-");
+    instance.engine.begin_purging();
     let mut blocker = instance.begin();
     blocker.get(&key(HOT), ReadMode::Update).expect("the row is free");
     let other = instance.clone();
     let member = spawn(move || {
-        let mut txn = append(&other, "a", 10);
+        let mut txn = begin_statement(&other);
+        txn.put(key(HOT), Bytes::new()).expect("the row becomes free");
         let range = KeyRange { start: key(20), end: Some(key(30)) };
         assert_eq!(txn.scan(&range, false, 10, ReadMode::Share), Ok(Vec::new()));
         txn.commit()
