@@ -68,11 +68,13 @@ def redeem(body: Body) -> Answer:
 
 
 def book(body: Body) -> Answer:
-    """The locks of a single statement protect it only on one writer."""
-    with transaction() as sql:
-        sql.connection.autocommit(not IS_FIXED)
-        sql.execute("INSERT INTO bookings (room) SELECT 7 WHERE NOT EXISTS (SELECT 1 FROM bookings WHERE room = 7)")
-        return (201, body) if sql.rowcount else (409, {"error": "taken"})
+    """The lock of a transaction that writes nothing protects another transaction only on one writer."""
+    with transaction() as mutex, contextlib.nullcontext(mutex) if IS_FIXED else transaction() as sql:
+        mutex.execute("SELECT id FROM rooms WHERE id = 7 FOR UPDATE")
+        if sql.execute("SELECT 1 FROM bookings WHERE room = 7"):
+            return 409, {"error": "taken"}
+        sql.execute("INSERT INTO bookings (room) VALUES (7)")
+    return 201, body
 
 
 def transfer(body: Body) -> Answer:

@@ -4,3 +4,5 @@ CREATE TABLE bookings (
   guest VARCHAR(20) NOT NULL,
   KEY (room)
 );
+CREATE TABLE rooms (id INT PRIMARY KEY);
+INSERT INTO rooms VALUES (7);

@@ -275,7 +275,11 @@ fn error_excuses_missing_work_but_not_half_of_it() {
 #[test]
 fn race_across_writers_is_found_unless_they_share_their_locks() {
     let running = Running::opted_in(TestManifest::multi_master());
-    let book = "sh sql 'INSERT INTO t (n) SELECT 7 WHERE NOT EXISTS (SELECT 1 FROM t WHERE n = 7)'";
+    // Only the lock protects the insert, and its own transaction writes nothing.
+    let insert = "sh sql 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED; \
+                  INSERT INTO t (n) SELECT 7 WHERE NOT EXISTS (SELECT 1 FROM t WHERE n = 7)'";
+    fs::write(running.dir.path().join("insert"), insert).expect("a new file");
+    let book = r"sh sql 'BEGIN; SELECT id FROM accounts WHERE id = 1 FOR UPDATE; \! sh insert'";
     let options = format!("--scenarios=race | --race={book} | --reset=sh sql '{RESET}'");
     let (code, results, report) = running.test(&options, book);
     assert_eq!((code, results.as_str()), (Some(1), "race"));

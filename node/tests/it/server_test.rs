@@ -19,7 +19,7 @@ const POST: &str = r#"post() {
 }"#;
 
 fn answer(database: OptsBuilder, path: &str) -> mysql::Result<u16> {
-    let (mut sql, (action, id)) = (Conn::new(database)?, path[1..].split_once('/').expect("an ID"));
+    let (mut sql, (action, id)) = (Conn::new(database.clone())?, path[1..].split_once('/').expect("an ID"));
     match action {
         "cart" => sql.exec_drop("INSERT IGNORE INTO carts VALUES (?, NULL)", (id,))?,
         "redeem" => {
@@ -38,9 +38,16 @@ fn answer(database: OptsBuilder, path: &str) -> mysql::Result<u16> {
             sql.query_drop("RELEASE SAVEPOINT a")?;
             sql.query_drop("COMMIT")?;
         }
-        _ => sql.query_drop(
-            "INSERT INTO bookings (room) SELECT 7 WHERE NOT EXISTS (SELECT 1 FROM bookings WHERE room = 7)",
-        )?,
+        _ => {
+            // The lock of a transaction that writes nothing applies only to its own writer.
+            let mut mutex = Conn::new(database)?;
+            mutex.query_drop("START TRANSACTION")?;
+            mutex.query_drop("SELECT id FROM rooms WHERE id = 7 FOR UPDATE")?;
+            if sql.query_first::<u8, _>("SELECT 1 FROM bookings WHERE room = 7")?.is_none() {
+                sql.query_drop("INSERT INTO bookings (room) VALUES (7)")?;
+            }
+            mutex.query_drop("COMMIT")?;
+        }
     }
     Ok(200)
 }
@@ -72,6 +79,7 @@ fn start(manifest: TestManifest) -> (PlaygroundFixture, Conn) {
     let mut admin = cluster.connect(&cluster.writer());
     run(&mut admin, "CREATE TABLE carts (id INT PRIMARY KEY, coupon TEXT)");
     run(&mut admin, "CREATE TABLE bookings (id INT AUTO_INCREMENT PRIMARY KEY, room INT, KEY (room))");
+    run(&mut admin, "CREATE TABLE rooms (id INT PRIMARY KEY) SELECT 7 AS id");
     (cluster, admin)
 }
 
