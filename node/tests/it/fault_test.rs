@@ -282,11 +282,11 @@ fn race_across_writers_is_found_unless_they_share_their_locks() {
     let book = r"sh sql 'BEGIN; SELECT id FROM accounts WHERE id = 1 FOR UPDATE; \! sh insert'";
     let options = format!("--scenarios=race | --race={book} | --reset=sh sql '{RESET}'");
     let (code, results, report) = running.test(&options, book);
-    assert_eq!((code, results.as_str()), (Some(1), "race"));
-    let steps = members(&report["scenarios"][0], "interleaving").filter_map(|line| line.as_str()?.get(..1));
+    assert_eq!((code, results.as_str()), (Some(1), "passed race"));
+    let steps = members(&report["scenarios"][1], "interleaving").filter_map(|line| line.as_str()?.get(..1));
     assert_eq!(String::from_iter(steps), "ABBA");
     running.on_each_instance("SET GLOBAL borealis_row_locks = CLUSTER");
-    assert_eq!(running.test(&options, book).1, "passed");
+    assert_eq!(running.test(&options, book).1, "passed passed");
 }
 
 #[test]
