@@ -36,6 +36,7 @@ pub struct Template {
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a plan has only one value")]
 pub enum Ddl {
     CreateDatabase {
         name: String,
