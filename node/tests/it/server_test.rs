@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::harness::{PlaygroundFixture, TestManifest, borealis_node, members, name_of, query_value, run};
 
 /// A shell function that sends a request and expects a status.
-const POST: &str = r#"post() {
+pub(crate) const POST: &str = r#"post() {
   exec 3<>"/dev/tcp/127.0.0.1/${SERVER_URL##*:}"
   printf 'POST /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=%s\r\n\r\n' "$1" "$COOKIE" >&3
   read -r _ status _ <&3 && [ "$status" = "$2" ]
@@ -53,7 +53,7 @@ fn answer(database: OptsBuilder, path: &str) -> mysql::Result<u16> {
 }
 
 /// Serves requests until the test's process ends, and returns its URL.
-fn serve(answer: impl Fn(&str) -> mysql::Result<u16> + Send + Sync + 'static) -> String {
+pub(crate) fn serve(answer: impl Fn(&str) -> mysql::Result<u16> + Send + Sync + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let handle = Arc::new(move |mut stream: TcpStream| {
@@ -165,5 +165,5 @@ fn dead_connection_and_forgotten_retry_are_errors_and_nothing_is_reset_without_c
     assert_refused("--reset-database=mysql", "names no database");
     assert_refused("--reset-database=app --check=nothing", "this --check is invalid");
     run(&mut cluster.connect(&cluster.writer()), "CREATE DATABASE borealis_test_state_0_0");
-    assert_refused("--reset-database=app", "another test is running");
+    assert_refused("--reset-database=app", "without a record of their sources: borealis_test_state_0_0");
 }

@@ -43,17 +43,26 @@ pub(super) struct TestArgs {
 
 pub(super) fn test(kubectl: &Kubectl, selected: Option<&str>, args: &TestArgs) -> ExitCode {
     const DAY: Duration = Duration::from_secs(86_400);
-    let result = Test::conduct(&args.options, kubectl.timeout.min(DAY), |test| {
+    let open = || {
         let cluster =
             resolve_cluster(kubectl, selected).and_then(|found| resume_if_auto_paused(kubectl, found));
         let cluster = cluster.map_err(TestError::platform)?;
-        let endpoints = forward_endpoints(kubectl, &cluster).map_err(TestError::platform)?;
+        forward_endpoints(kubectl, &cluster)
+            .map(|endpoints| (cluster, endpoints))
+            .map_err(TestError::platform)
+    };
+    let conduct = |test: &mut Test<'_>| {
+        let (cluster, endpoints) = open()?;
         let faults = KeptDown { kubectl, cluster: &cluster, renewals: Mutex::default() };
         test.traced_user.clone_from(&args.user);
         test.allow_resets(&args.running);
         // Kubernetes has identified the pods, which may have self-signed certificates.
         test.run_on(&RunningCluster::connect(endpoints, TlsPolicy::Required, Some(&faults))?)
-    });
+    };
+    let result = match args.running.restore {
+        true => open().and_then(|(_, endpoints)| RunningCluster::restore(&endpoints, &TlsPolicy::Required)),
+        false => Test::conduct(&args.options, kubectl.timeout.min(DAY), conduct),
+    };
     let Err(error) = result else { return ExitCode::SUCCESS };
     print_error(&format!("error: {}", crate::controller::format_error_chain(&error)));
     ExitCode::from(error.exit_code())

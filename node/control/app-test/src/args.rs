@@ -109,6 +109,9 @@ pub struct RunningClusterOptions {
     /// repeated.
     #[arg(long = "reset-database", value_name = "NAME", requires = "has_server")]
     pub reset_databases: Vec<String>,
+    /// Run no test, but restore the databases that a killed or failed test has left changed.
+    #[arg(long)]
+    pub restore: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

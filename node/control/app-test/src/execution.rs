@@ -89,18 +89,14 @@ enum Task {
 }
 
 impl Task {
-    fn exit(&mut self, runner: &Runner<'_>) -> Result<Option<Exit>, TestError> {
+    fn exit(&mut self) -> Result<Option<Exit>, TestError> {
         let answer = match self {
             Self::Process(process) => return process.exit(),
             Self::Ended(exit) => return Ok(Some(exit.clone())),
             Self::Request(pending) => pending.poll(),
         };
-        let exit = answer.map(|answer| match answer.zip(runner.server) {
-            Some(((response, secrets), server)) => {
-                server.secrets.lock().extend(secrets);
-                Exit::Response(response)
-            }
-            None => Exit::Failure("lost its connection".to_owned()),
+        let exit = answer.map(|answer| {
+            answer.map_or_else(|| Exit::Failure("lost its connection".to_owned()), Exit::Response)
         });
         Ok(exit.inspect(|exit| *self = Self::Ended(exit.clone())))
     }
@@ -283,7 +279,7 @@ impl<'a> Supervisor<'a, '_> {
         self.follow_until(|this| {
             let awaits_fault = this.plan.injection.is_some() && this.trace.fault.is_none();
             exit = match &mut process {
-                Some(process) => process.exit(this.runner)?,
+                Some(process) => process.exit()?,
                 None => (began.elapsed() >= WATCH_TIMES[usize::from(awaits_fault)]).then_some(Exit::Success),
             };
             Ok(exit.is_some())
@@ -480,7 +476,7 @@ impl<'a> Supervisor<'a, '_> {
             Some(Action::Race { time, .. }) => {
                 // A request may continue after its response.
                 let is_silent = self.plan.quiet_time.is_none_or(|time| self.activity.last.elapsed() >= time);
-                self.rival.as_mut().map_or(Ok(None), |rival| rival.exit(self.runner))?.is_some() && is_silent
+                self.rival.as_mut().map_or(Ok(None), Task::exit)?.is_some() && is_silent
                     || self.running.is_some_and(|(_, since)| since.elapsed() > 2 * BLOCKED_TIME)
                     || waited > *time
             }

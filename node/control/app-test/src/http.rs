@@ -4,8 +4,9 @@ mod proxy;
 mod request;
 mod response;
 mod secrets;
+mod wire;
 
 pub(crate) use self::proxy::{Answer, Arrival, PendingResponse, Proxy};
 pub(crate) use self::request::Request;
 pub(crate) use self::response::{Meaning, Response};
-pub(crate) use self::secrets::{Secrets, is_secret_name};
+pub(crate) use self::secrets::is_secret_name;

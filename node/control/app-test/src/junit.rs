@@ -1,5 +1,6 @@
 //! The report as JUnit XML.
 
+use crate::output::escape_xml as escape;
 use crate::report::ScenarioResult;
 use crate::verdict::Outcome;
 
@@ -36,10 +37,4 @@ pub(crate) fn format(scenarios: &[ScenarioResult], error: Option<&str>) -> Strin
         ));
     }
     lines.join("\n") + "\n</testsuite>\n"
-}
-
-/// XML cannot represent most control characters, such as those of terminal colours.
-fn escape(text: &str) -> String {
-    let text = text.replace(|letter: char| letter.is_control() && !matches!(letter, '\n' | '\t'), "");
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -16,6 +16,7 @@ mod args;
 mod baseline;
 mod changes;
 mod data;
+mod databases;
 mod deciding_steps;
 mod execution;
 mod expected;
@@ -26,6 +27,7 @@ mod interruption;
 mod junit;
 mod links;
 mod outline;
+mod output;
 mod platform;
 mod process;
 mod races;
@@ -41,6 +43,7 @@ mod sql_text;
 mod summary;
 mod trace;
 mod verdict;
+mod watchdog;
 
 use std::path::{Path, PathBuf};
 
@@ -49,6 +52,7 @@ use node_setup::sql::SqlError;
 
 pub use crate::args::{RunningClusterOptions, TestOptions};
 pub use crate::interruption::Interruption;
+pub use crate::output::hide_secret;
 pub use crate::platform::{Address, Cluster, Endpoints, Platform, SwitchoverStage, connect};
 pub use crate::running_cluster::{InstanceControl, RunningCluster};
 pub use crate::scenarios::STALE_ENDPOINT_SECONDS;
@@ -62,6 +66,9 @@ pub enum TestError {
     Interrupted,
     #[error("{0}")]
     Untestable(String),
+    /// The user's data is not as it was before a test.
+    #[error("{0}")]
+    Unrestored(String),
     #[error("cannot {action} {path:?}")]
     File { action: &'static str, path: PathBuf, source: std::io::Error },
     #[error("cannot run the test")]

@@ -10,7 +10,7 @@ use mysql::Conn;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use node_setup::sql::SqlError;
 
-use crate::TestError;
+use crate::{TestError, hide_secret};
 
 const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -79,8 +79,17 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
+    /// Keeps the password out of all output. One that is also the user's or the database's name is hidden only in
+    /// URLs, because the gaps in the printed commands would give it away.
+    pub(crate) fn hide_password(&self) {
+        if ![&self.user, &self.database].contains(&&self.password) {
+            hide_secret(&self.password);
+        }
+    }
+
     /// Tells a program to start with this writer. With `is_only_writer`, all its URLs lead there.
     pub fn set_environment(&self, command: &mut Command, writer: usize, is_only_writer: bool) {
+        self.hide_password();
         let Self { user, password, database, writers, reader } = self;
         let encode = |text: &str| {
             form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")

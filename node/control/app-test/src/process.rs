@@ -1,28 +1,34 @@
 //! The processes of programs and servers.
 
-use std::io::{Read, Seek, SeekFrom};
-use std::process::Child;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::NamedTempFile;
 
-use crate::TestError;
 use crate::runner::Exit;
+use crate::{Cluster, TestError, watchdog};
 
 const OUTPUT_LINES: usize = 20;
 const OUTPUT_BYTES_MAX: u64 = 64 * 1024;
 
 /// Dropping it kills its process group.
-pub(crate) struct Process(pub(crate) Child);
+pub(crate) struct Process(Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
         _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        watchdog::forget(&self.0);
         _ = self.0.wait();
     }
 }
 
 impl Process {
+    pub(crate) fn spawn(cluster: &dyn Cluster, command: Command, output: File) -> io::Result<Self> {
+        watchdog::watch(command, |command| cluster.spawn(command, output)).map(Self)
+    }
+
     pub(crate) fn exit(&mut self) -> Result<Option<Exit>, TestError> {
         Ok(self.0.try_wait()?.map(|status| match status.code() {
             Some(0) => Exit::Success,

@@ -1,14 +1,13 @@
 //! The report of a test, for a terminal and as JSON. Scripts rely on the JSON, so fields may only be added.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
 use std::time::Duration;
 
 use crds::cluster::ClusterMode;
 use serde::Serialize;
 
 use crate::args::OutputFormat;
-use crate::http::Secrets;
+use crate::output::{self, print_line, print_notice};
 use crate::runner::Run;
 use crate::scenarios::{Fault, Label, STALE_ENDPOINT_SECONDS};
 use crate::summary::ServerSummary;
@@ -21,14 +20,6 @@ const OUTPUT_LINES_SHOWN: usize = 5;
 const REQUEST_ROWS_SHOWN: usize = 2;
 const REQUEST_LINE_MAX: usize = 180;
 pub(crate) const OUT_OF_TIME: &str = "Skipped, because --time-limit was reached.";
-
-pub(crate) fn print_notice(text: &str) {
-    _ = writeln!(std::io::stderr().lock(), "{text}");
-}
-
-fn print_line(text: &str) {
-    _ = writeln!(std::io::stdout().lock(), "{text}");
-}
 
 #[derive(Serialize)]
 pub(crate) struct ScenarioResult {
@@ -142,18 +133,7 @@ fn replay_command(arguments: impl Iterator<Item = String>, id: &str) -> String {
     {
         words.drain(old..=old + usize::from(words[old] == "--only"));
     }
-    let quote = |word: &String| {
-        let login =
-            word.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@')).map(|(login, _)| login);
-        let word = match login.and_then(|login| login.split_once(':')) {
-            Some((_, password)) => word.replace(&format!(":{password}@"), "@"),
-            None => word.clone(),
-        };
-        let is_plain = !word.is_empty()
-            && word.chars().all(|letter| letter.is_alphanumeric() || "@%+=:,./-_".contains(letter));
-        if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
-    };
-    Vec::from_iter(words.iter().map(quote)).join(" ")
+    output::command_line(&words)
 }
 
 #[derive(Serialize)]
@@ -167,8 +147,6 @@ pub(crate) struct Report<'a> {
     pub(crate) ignored_columns: BTreeSet<String>,
     #[serde(flatten)]
     pub(crate) server: Option<ServerSummary>,
-    #[serde(skip)]
-    pub(crate) secrets: Secrets,
     /// Why the test is incomplete.
     error: Option<String>,
 }
@@ -182,7 +160,6 @@ impl<'a> Report<'a> {
             scenarios: Vec::new(),
             ignored_columns: BTreeSet::new(),
             server: None,
-            secrets: Secrets::default(),
             error,
         };
         // This finds a wrong path early, and replaces the result of an earlier test.
@@ -227,15 +204,7 @@ impl<'a> Report<'a> {
         name
     }
 
-    pub(crate) fn add(&mut self, mode: ClusterMode, label: &Label, mut verdict: Verdict, took: Duration) {
-        let lines = verdict
-            .rows
-            .iter_mut()
-            .chain(&mut verdict.output)
-            .chain([&mut verdict.message])
-            .chain(&mut verdict.interleaving)
-            .chain(&mut verdict.after_fault);
-        lines.for_each(|line| *line = self.secrets.redact(line));
+    pub(crate) fn add(&mut self, mode: ClusterMode, label: &Label, verdict: Verdict, took: Duration) {
         let statements: Vec<String> = label.writes.iter().map(|write| write.text.clone()).collect();
         let short_name =
             if statements.is_empty() { "The whole program".to_owned() } else { describe(&label.writes) };
@@ -257,7 +226,7 @@ impl<'a> Report<'a> {
             short_name: label.request.clone().unwrap_or(short_name),
             statements,
             statement: label.statement.clone(),
-            source: label.source.as_ref().or(verdict.race.source.as_ref()).map(|it| self.secrets.redact(it)),
+            source: label.source.as_ref().or(verdict.race.source.as_ref()).cloned(),
             rule: label.rule.clone(),
             replay: replay_command(
                 std::env::args_os().map(|word| word.to_string_lossy().into_owned()),
@@ -346,13 +315,12 @@ impl<'a> Report<'a> {
         if let Some(server) =
             self.server.as_mut().filter(|it| !self.scenarios.is_empty() || !it.untested.is_empty())
         {
-            server.hot_rows.iter_mut().for_each(|row| row.key = self.secrets.redact(&row.key));
             server.describe(&self.scenarios).iter().for_each(|line| self.print(line));
         }
         let result = result.inspect(|()| self.print_summary()).and_then(|()| self.require_judgement());
         self.error = result.as_ref().err().map(|error| error_chain(error));
         if self.options.output == OutputFormat::Json {
-            print_line(&serde_json::to_string(&self).expect("a report serializes to JSON"));
+            output::print_json(&self);
         }
         result.and(self.write_junit())?;
         match self.count(|result| result.is_failure) {
@@ -364,7 +332,7 @@ impl<'a> Report<'a> {
     /// Saves what a run has left, if `--keep` asks for it.
     pub(crate) fn keep(&self, name: &str, run: &Run) -> Result<(), TestError> {
         let Some(dir) = self.options.keep.as_ref().map(|dir| dir.join(name)) else { return Ok(()) };
-        let write = |file: &str, text: &str| std::fs::write(dir.join(file), self.secrets.redact(text));
+        let write = |file: &str, text: &str| output::write_file(&dir.join(file), text);
         std::fs::create_dir_all(&dir)
             .and_then(|()| write("output.log", &String::from_utf8_lossy(&std::fs::read(run.output.path())?)))
             .and_then(|()| {
@@ -379,7 +347,7 @@ impl<'a> Report<'a> {
 
     fn write_junit(&self) -> Result<(), TestError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
-        std::fs::write(path, junit::format(&self.scenarios, self.error.as_deref()))
+        output::write_xml(path, &junit::format(&self.scenarios, self.error.as_deref()))
             .map_err(TestError::file("write", path))
     }
 }

@@ -211,8 +211,8 @@ impl Runner<'_> {
             if has_one_writer { 0 } else { program.writer },
             has_one_writer,
         );
-        let child = cluster.spawn(command, File::options().append(true).open(output.path())?);
-        Ok(Some(Process(child.map_err(TestError::file("run", Path::new(&words[0])))?)))
+        let process = Process::spawn(cluster, command, File::options().append(true).open(output.path())?);
+        Ok(Some(process.map_err(TestError::file("run", Path::new(&words[0])))?))
     }
 
     /// Returns whether every run starts from the same data.

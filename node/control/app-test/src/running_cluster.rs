@@ -14,6 +14,8 @@ use node_locks::Mutex;
 use node_mysql_client::TlsPolicy;
 use node_setup::sql::{SqlError, query, query_row};
 
+use crate::databases::restore_after_kill;
+use crate::output::redact_error;
 use crate::{Address, Cluster, Endpoints, OPT_IN_PARAMETER, Platform, TestError, connect};
 
 /// A reader endpoint leads to any replica, so a certain one may need several attempts for each.
@@ -40,6 +42,16 @@ pub struct RunningCluster<'a> {
 impl<'a> RunningCluster<'a> {
     /// Connects to `mysql://USER:PASSWORD@HOST:PORT/DATABASE` URLs. The first one has the account and the database.
     pub fn from_urls(urls: &[String]) -> Result<Self, TestError> {
+        Self::connect(Self::parse_urls(urls)?, TlsPolicy::Required, None)
+    }
+
+    /// Restores the databases that a server's test has left changed.
+    pub fn restore(endpoints: &Endpoints, tls: &TlsPolicy) -> Result<(), TestError> {
+        endpoints.hide_password();
+        restore_after_kill(endpoints, tls).map_err(redact_error)
+    }
+
+    pub fn parse_urls(urls: &[String]) -> Result<Endpoints, TestError> {
         let invalid =
             || TestError::Untestable("--url needs mysql://USER[:PASSWORD]@HOST[:PORT]/DATABASE".into());
         let parse =
@@ -49,14 +61,13 @@ impl<'a> RunningCluster<'a> {
         let address =
             |url: &Opts| Address { host: url.get_ip_or_hostname().into(), port: url.get_tcp_port() };
         let password = first.get_pass().map(str::to_owned).or_else(|| std::env::var("MYSQL_PWD").ok());
-        let endpoints = Endpoints {
+        Ok(Endpoints {
             user: first.get_user().ok_or_else(invalid)?.to_owned(),
             password: password.unwrap_or_default(),
             database: first.get_db_name().unwrap_or_default().to_owned(),
             writers: urls.iter().map(address).collect(),
             reader: None,
-        };
-        Self::connect(endpoints, TlsPolicy::Required, None)
+        })
     }
 
     /// Checks that the cluster has opted in, and that `endpoints.writers` reach every instance. They may include a
@@ -66,6 +77,7 @@ impl<'a> RunningCluster<'a> {
         tls: TlsPolicy,
         control: Option<&'a dyn InstanceControl>,
     ) -> Result<Self, TestError> {
+        endpoints.hide_password();
         let addresses = std::mem::take(&mut endpoints.writers);
         let (mut writers, mut locations, mut last) = (BTreeSet::new(), BTreeMap::new(), None);
         for address in &addresses {

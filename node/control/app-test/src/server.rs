@@ -11,7 +11,6 @@ mod plan;
 mod process;
 mod races;
 mod recording;
-mod states;
 mod verdict;
 
 use std::collections::BTreeSet;
@@ -26,12 +25,12 @@ pub(crate) use self::bookkeeping::HotRow;
 pub(crate) use self::course::test;
 use self::process::ServerProcess;
 use self::recording::Goal;
-use self::states::{Databases, State};
 use crate::activity::Polls;
 use crate::changes::Changes;
 use crate::data::Data;
+use crate::databases::{Databases, State};
 use crate::execution::{self, Execution};
-use crate::http::{Meaning, Proxy, Request, Secrets};
+use crate::http::{Meaning, Proxy, Request};
 use crate::runner::{Action, Exit, Invocation, Program, Run, RunPlan, Runner};
 use crate::{Cluster, TestError};
 
@@ -56,9 +55,8 @@ pub(crate) struct Server<'a> {
     pub(crate) proxy: Proxy,
     /// `None` if the server was already running.
     process: Mutex<Option<ServerProcess>>,
-    databases: Databases<'a>,
+    databases: &'a Databases<'a>,
     pub(crate) polls: OnceLock<Polls>,
-    pub(crate) secrets: Mutex<Secrets>,
 }
 
 impl Server<'_> {

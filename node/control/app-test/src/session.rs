@@ -10,13 +10,17 @@ use node_locks::RwLock;
 
 use crate::baseline::Baseline;
 use crate::faults::test_scenario;
+use crate::output::{print_notice, redact_error};
 use crate::races::{self, Rivalry};
-use crate::report::{OUT_OF_TIME, Report, print_notice};
+use crate::report::{OUT_OF_TIME, Report};
 use crate::runner::{Action, Injection, Invocation, Program, Run, RunPlan, Runner};
 use crate::scenarios::{self, Evidence, Fault, Label, Scenario};
 use crate::trace::{Commit, Position, ProgramPoint, Writes};
 use crate::verdict::{Outcome, Problem, Verdict};
-use crate::{Cluster, Interruption, Platform, RunningClusterOptions, TestError, TestOptions, server};
+use crate::{
+    Cluster, Interruption, Platform, RunningClusterOptions, TestError, TestOptions, databases, server,
+    watchdog,
+};
 
 /// Without `--jobs`, scenarios run in parallel if they would take longer than this.
 const SERIAL_TIME_MAX: Duration = Duration::from_secs(120);
@@ -49,6 +53,7 @@ impl<'a> Test<'a> {
         work: impl FnOnce(&mut Self) -> Result<(), TestError>,
     ) -> Result<(), TestError> {
         let (report, interruption) = (Report::new(options)?, Interruption::listen()?);
+        let _watchdog = watchdog::start()?;
         let mut test = Self {
             options,
             report,
@@ -61,7 +66,7 @@ impl<'a> Test<'a> {
             reset_databases: Vec::new(),
         };
         let result = test.report.read_accepted().and_then(|()| work(&mut test));
-        test.report.finish(result)
+        test.report.finish(result).map_err(redact_error)
     }
 
     pub fn allow_resets(&mut self, options: &RunningClusterOptions) {
@@ -128,6 +133,9 @@ impl<'a> Test<'a> {
             }
             true => Invocation::ExistingTraffic,
         };
+        if !platform.is_temporary() {
+            databases::require_no_other_test(&*platform.open()?, &interruption)?;
+        }
         let (runner, program) = (self.runner(platform, &interruption), Program { invocation, writer: 0 });
         print_notice(if runner.has_command() {
             "Running the command without faults."

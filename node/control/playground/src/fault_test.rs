@@ -8,7 +8,8 @@ mod cluster;
 use std::path::Path;
 use std::time::Duration;
 
-use node_app_test::{RunningCluster, Test, TestError};
+use node_app_test::{RunningCluster, Test, TestError, hide_secret};
+use node_mysql_client::TlsPolicy;
 
 pub(crate) use self::args::TestArgs;
 use self::cluster::TemporaryClusters;
@@ -26,6 +27,9 @@ pub(crate) fn run(
             "`test` uses a temporary cluster: remove --data-dir, or set TMPDIR. To test a running cluster, pass --url".into(),
         ));
     }
+    if args.running.restore {
+        return RunningCluster::restore(&RunningCluster::parse_urls(&args.urls)?, &TlsPolicy::Required);
+    }
     Test::conduct(&args.options, Duration::from_secs(args.timeout.into()), |test| {
         if !args.urls.is_empty() {
             test.traced_user.clone_from(&args.fixture.user);
@@ -34,6 +38,12 @@ pub(crate) fn run(
         }
         test.jobs = args.jobs()?;
         let (fixture, processes) = (Fixture::read(&args.fixture, check)?, Processes::new()?);
+        fixture
+            .setup
+            .passwords
+            .values()
+            .chain([&fixture.password])
+            .for_each(|password| hide_secret(password));
         args.modes(fixture.mode()).into_iter().try_for_each(|mode| {
             print_notice(&format!("Starting a temporary {} cluster.", mode.argument()));
             let clusters = TemporaryClusters::prepare(test, args, &fixture, mode, &processes)?;

@@ -12,18 +12,18 @@ use node_locks::Mutex;
 use super::bookkeeping::{Bookkeeping, hot_rows};
 use super::plan::{self, Candidate, Priority, Subject};
 use super::process::{ServerProcess, free_address, is_listening};
-use super::states::{Databases, State};
 use super::{Server, Start, recording};
 use crate::baseline::{Baseline, require_known_names, require_true};
 use crate::changes::Changes;
 use crate::data::Data;
-use crate::http::{Meaning, Proxy, Secrets};
-use crate::report::print_notice;
+use crate::databases::{DatabaseOptions, Databases, State};
+use crate::http::{Meaning, Proxy};
+use crate::output::print_notice;
 use crate::runner::{Run, RunPlan, Runner};
 use crate::scenarios::{Label, Scenario};
 use crate::session::{Tested, timed};
 use crate::verdict::{Outcome, Problem, Verdict};
-use crate::{Test, TestError};
+use crate::{Test, TestError, watchdog};
 
 /// `runner` has no server yet.
 pub(crate) fn test(test: &mut Test<'_>, runner: Runner<'_>) -> Result<(), TestError> {
@@ -46,21 +46,31 @@ pub(crate) fn test(test: &mut Test<'_>, runner: Runner<'_>) -> Result<(), TestEr
     }
     let cannot_listen =
         |error| TestError::Untestable(format!("the proxy cannot listen on {}: {error}", options.listen));
-    let mut secrets = Secrets::default();
-    secrets.add(&cluster.endpoints().password);
-    let server = Server {
+    let proxy =
+        Proxy::start(options.listen, address, runner.options.recovery_timeout()).map_err(cannot_listen)?;
+    let databases = DatabaseOptions {
         cluster: &*cluster,
-        proxy: Proxy::start(options.listen, address).map_err(cannot_listen)?,
-        process: Mutex::new(process),
-        databases: Databases::open(&runner, &*cluster, &test.reset_databases)?,
-        polls: OnceLock::new(),
-        secrets: Mutex::new(secrets),
+        is_temporary: platform.is_temporary(),
+        names: test.reset_databases.clone(),
+        checks: runner.options.checks.clone(),
+        traced_user: runner.traced_user.clone(),
+        interruption: runner.interruption.clone(),
     };
-    let runner = Runner { server: Some(&server), ..runner };
-    server.restart(&runner)?;
-    let result = conduct(test, &runner, &server);
-    drop(server.process.lock().take());
-    if platform.is_temporary() { result } else { result.and(server.databases.finish()) }
+    Databases::manage(databases, |databases| {
+        let server = Server {
+            cluster: &*cluster,
+            proxy,
+            process: Mutex::new(process),
+            databases,
+            polls: OnceLock::new(),
+        };
+        let runner = Runner { server: Some(&server), ..runner };
+        let result = server.restart(&runner).and_then(|_| conduct(test, &runner, &server));
+        drop(server.process.lock().take());
+        watchdog::end_processes();
+        databases.await_requests(|| server.proxy.drain());
+        result
+    })
 }
 
 fn conduct(test: &mut Test<'_>, runner: &Runner<'_>, server: &Server<'_>) -> Result<(), TestError> {
@@ -68,19 +78,11 @@ fn conduct(test: &mut Test<'_>, runner: &Runner<'_>, server: &Server<'_>) -> Res
     server.polls.get_or_init(|| polls);
     print_notice(&format!("Recording the tests' requests through {}.", server.url()));
     let recording = recording::record(runner, server, &states[1])?;
-    let (Data { tables: definitions, checks }, names) = (server.databases.read()?, &server.databases.names);
+    let Data { tables: definitions, checks } = server.databases.read()?;
     checks.iter().zip(&runner.options.checks).try_for_each(|(result, check)| require_true(result, check))?;
     let columns = definitions.iter().map(|(name, table)| (name, &table.columns[..]));
     require_known_names("--ignore", &runner.options.ignore, columns.clone(), true)?;
     require_known_names("--compare", &runner.options.server.compare, columns, false)?;
-    let mut written = recording.exchanges.iter().flat_map(|exchange| exchange.trace.written_tables());
-    if let Some(table) = written.find(|table| !names.contains(&table.database)) {
-        let text = format!(
-            "the server also writes the database {}, which must exist before the tests and be named by --reset-database",
-            table.database
-        );
-        return Err(TestError::Untestable(text));
-    }
     let read = |state| server.databases.read_saved(state, &definitions, &idle.written_tables());
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.add(&Changes::between(&read(&states[0])?, &read(&states[1])?, false, jiff::Timestamp::now()));
@@ -92,7 +94,6 @@ fn conduct(test: &mut Test<'_>, runner: &Runner<'_>, server: &Server<'_>) -> Res
         .bookkeeping
         .extend(subjects.iter().filter(|it| !it.is_read).flat_map(|it| it.bookkeeping.names()));
     summary.hot_rows = hot_rows(subjects.iter().map(|subject| (subject.name(), &subject.all_changes)));
-    test.report.secrets = server.secrets.lock().clone();
     if writers.is_empty() {
         let text = match recording.requests {
             0 => {
@@ -358,7 +359,6 @@ impl<'a> Course<'a, '_> {
         label: &Label,
         (result, took): ((Verdict, Option<Run>), Duration),
     ) -> Result<(), TestError> {
-        self.test.report.secrets = self.server.secrets.lock().clone();
         self.test.record(self.runner, label, (Ok(result), took))
     }
 }

@@ -70,7 +70,7 @@ impl ServerProcess {
         command.env("PORT", self.address.port.to_string()).env("SERVER_URL", url);
         cluster.endpoints().set_environment(&mut command, 0, false);
         self.process =
-            Some(Process(cluster.spawn(command, File::options().append(true).open(self.output.path())?)?));
+            Some(Process::spawn(cluster, command, File::options().append(true).open(self.output.path())?)?);
         let problem = runner.interruption.wait_for(|| {
             Ok(match self.exit(runner, Duration::ZERO)? {
                 Some(exit) => Some(Some(format!("{exit}. It must stay in the foreground"))),

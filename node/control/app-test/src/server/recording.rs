@@ -10,9 +10,9 @@ use node_fault_rules::trace::{TraceSettings, TracedStatement};
 use tempfile::NamedTempFile;
 
 use super::Server;
-use super::states::State;
 use crate::TestError;
 use crate::activity::{Activity, Polls, SETTLE_TIME_MAX};
+use crate::databases::State;
 use crate::http::{Answer, Arrival, Request, Response};
 use crate::links::{Links, with_links};
 use crate::process::{Process, last_lines};
@@ -139,6 +139,7 @@ pub(super) fn record(
             };
             let (request, obstacle, before) = (arrival.request.clone(), arrival.obstacle, recorder.save()?);
             let (started_at, (answer, deferral)) = (Timestamp::now(), recorder.forward(arrival)?);
+            server.databases.require_covered(&recorder.trace.written_tables())?;
             let (trace, states) = (std::mem::take(&mut recorder.trace), [before, recorder.save()?]);
             recording.requests += 1;
             recording.has_replica_reads |= trace.steps.iter().any(|step| step.is_on_replica());
@@ -177,6 +178,9 @@ pub(super) fn record(
                 Err(reason) => _ = recording.untested.insert(id.name, reason),
             }
         };
+        recording
+            .untested
+            .extend(server.proxy.refusals().into_iter().map(|(name, reason)| (name.to_owned(), reason)));
         match exit {
             Exit::Success => Ok(recording),
             exit => {
@@ -198,7 +202,6 @@ pub(super) fn reach(
             match recorder.next_request(&mut tests)? {
                 Ok((id, arrival)) if id == *goal => {
                     drop(tests);
-                    server.secrets.lock().add_request(&arrival.request);
                     return Ok(arrival.request);
                 }
                 Ok((_, arrival)) => _ = recorder.forward(arrival)?,
@@ -234,7 +237,7 @@ pub(super) fn repeat(
 impl Recorder<'_, '_> {
     fn failure(&self, text: &str) -> TestError {
         let output: String = last_lines(&self.output).iter().map(|line| format!("\n  {line}")).collect();
-        TestError::Untestable(self.server.secrets.lock().redact(&format!("{text}{output}")))
+        TestError::Untestable(format!("{text}{output}"))
     }
 
     fn start(&self, invocation: Invocation) -> Result<Process, TestError> {
@@ -309,10 +312,9 @@ impl Recorder<'_, '_> {
     /// Lets a request and its queued work finish. The client gets the response when the answer is dropped, so that
     /// the test's own statements are not taken for the request's.
     fn forward(&mut self, arrival: Arrival) -> Result<(Option<Answer>, Option<Duration>), TestError> {
-        self.server.secrets.lock().add_request(&arrival.request);
         self.trace = Trace::default();
         let (is_safe, began, answers) = (arrival.request.is_safe(), Instant::now(), arrival.forward());
-        let mut answer = loop {
+        let answer = loop {
             let is_stalled = !self.waiting.is_empty() && self.activity.last.max(began).elapsed() > STALL_TIME;
             match answers.try_recv() {
                 Ok(answer) => break answer,
@@ -320,7 +322,6 @@ impl Recorder<'_, '_> {
                 Err(_) => return Ok((None, None)),
             }
         };
-        self.server.secrets.lock().extend(std::mem::take(&mut answer.secrets));
         // The first wait only collects the statements that preceded the response.
         self.follow()?;
         let may_write = !is_safe || self.trace.commits().next().is_some();

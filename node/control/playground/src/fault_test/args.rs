@@ -11,6 +11,7 @@ use crate::temporary_cluster::FixtureArgs;
     mut_arg("command", |arg| arg.required_unless_present("urls")),
     mut_arg("reset", |arg| arg.requires("urls")),
     mut_arg("reset_databases", |arg| arg.requires("urls")),
+    mut_arg("restore", |arg| arg.requires("urls")),
     mut_arg("jobs", |arg| arg.conflicts_with("has_server"))
 )]
 pub(crate) struct TestArgs {

@@ -1,5 +1,5 @@
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 
 use super::*;
 
@@ -8,7 +8,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 fn start() -> (Proxy, TcpListener) {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = Address { host: "127.0.0.1".into(), port: server.local_addr().unwrap().port() };
-    (Proxy::start("127.0.0.1:0".parse().unwrap(), address).unwrap(), server)
+    (Proxy::start("127.0.0.1:0".parse().unwrap(), address, TIMEOUT).unwrap(), server)
 }
 
 struct Peer(BufReader<TcpStream>);
@@ -37,6 +37,12 @@ impl Peer {
         text
     }
 
+    fn read_to_end(&mut self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.0.read_to_end(&mut bytes).unwrap();
+        bytes
+    }
+
     fn head(&mut self) -> String {
         self.read_until("\r\n\r\n")
     }
@@ -63,7 +69,7 @@ fn request_goes_only_to_the_server_and_can_be_replayed() {
     assert_eq!(answer.recv_timeout(TIMEOUT).unwrap().response.unwrap().status, 201);
     assert!(first.starts_with("POST /a?b HTTP/1.1") && client.head().contains(" 201 "), "{first}");
     let replay = proxy.replay(request);
-    assert_eq!((serve(), replay.result.recv_timeout(TIMEOUT).unwrap().unwrap().0.status), (first, 201));
+    assert_eq!((serve(), replay.result.recv_timeout(TIMEOUT).unwrap().unwrap().status), (first, 201));
     other.set_nonblocking(true).unwrap();
     assert!(other.accept().is_err());
 }
@@ -111,4 +117,77 @@ fn large_upload_arrives_whole_but_is_not_kept() {
         peer.send("HTTP/1.1 204 No Content\r\n\r\n");
         assert!(client.join().unwrap().contains(" 204 ") && body.iter().all(|byte| *byte == b'x'));
     });
+}
+
+#[test]
+fn messages_pass_byte_for_byte_also_to_a_client_that_has_shut_down_its_side() {
+    let (proxy, server) = start();
+    let chunks = "Transfer-Encoding: chunked\r\n\r\n2;a=b\r\nok\r\n0\r\nChecksum: 7\r\n\r\n";
+    let request =
+        format!("POST /<a>?q={{\"é>\":5}} HTTP/1.1\r\nX-a: 1\r\nAccept-Encoding: br\r\nx-A: 2\r\n{chunks}");
+    let headers = String::from_iter((0..200).map(|number| format!("X-{number}: a\r\n")));
+    let response = format!("HTTP/1.1 103 Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 Fine\r\n{headers}{chunks}");
+    let mut client = Peer::client(&proxy, &request.repeat(2));
+    client.0.get_ref().shutdown(Shutdown::Write).unwrap();
+    for _ in 0..2 {
+        let mut peer = Peer::new(server.accept().unwrap().0);
+        assert_eq!(peer.read_until("7\r\n\r\n"), request);
+        peer.send(&response);
+    }
+    assert_eq!(String::from_utf8(client.read_to_end()).unwrap(), response.repeat(2));
+}
+
+#[test]
+fn compressed_response_reaches_the_client_unchanged_and_is_judged_by_its_content() {
+    let ((proxy, server), content) = (start(), br#"{"error": "no"}"#);
+    let (arrivals, level) = (proxy.intercept(), flate2::Compression::fast());
+    let encoders: [(_, Box<dyn Read>); 4] = [
+        ("gzip", Box::new(flate2::read::GzEncoder::new(&content[..], level))),
+        ("deflate", Box::new(flate2::read::ZlibEncoder::new(&content[..], level))),
+        // One uncompressed block of each format.
+        ("br", Box::new([0x0b, 0x07, 0x80][..].chain(&content[..]).chain(&[3][..]))),
+        ("zstd", Box::new([0x28, 0xb5, 0x2f, 0xfd, 0x20, 15, 0x79, 0, 0][..].chain(&content[..]))),
+    ];
+    for (coding, mut encoder) in encoders {
+        let mut response = format!("HTTP/1.1 200 OK\r\nContent-Encoding: {coding}\r\n\r\n").into_bytes();
+        encoder.read_to_end(&mut response).unwrap();
+        let mut client = Peer::client(&proxy, "GET / HTTP/1.1\r\n\r\n");
+        let answer = arrivals.recv_timeout(TIMEOUT).unwrap().forward();
+        let mut peer = Peer::new(server.accept().unwrap().0);
+        peer.head();
+        peer.0.into_inner().write_all(&response).unwrap();
+        assert!(answer.recv_timeout(TIMEOUT).unwrap().response.unwrap().is_failure(), "{coding}");
+        assert_eq!(client.read_to_end(), response);
+    }
+}
+
+#[test]
+fn offer_of_http2_is_removed_and_other_protocols_get_an_explanation() {
+    let (proxy, server) = start();
+    let offer = "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEA\r\nUpgrade: h2c\r\n";
+    let _client = Peer::client(&proxy, &format!("GET / HTTP/1.1\r\n{offer}Host: a\r\n\r\n"));
+    assert_eq!(Peer::new(server.accept().unwrap().0).head(), "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_eq!(proxy.refusals(), []);
+    let answer = |request| Peer::client(&proxy, request).read_to_end();
+    assert!(answer("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").ends_with(NO_HTTP2.as_bytes()));
+    assert_eq!(answer("\x16\x03\x01"), TLS_HANDSHAKE_FAILURE);
+    assert_eq!(proxy.refusals(), [("HTTP/2 connections", NO_HTTP2), ("TLS connections", NO_TLS)]);
+    assert!(answer("GET /a b HTTP/1.1\r\n\r\n").ends_with(b"is not METHOD TARGET HTTP/1.1\n"));
+}
+
+#[test]
+fn requests_count_as_unanswered_after_their_clients_have_gone() {
+    let (mut proxy, server) = start();
+    let arrivals = proxy.intercept();
+    drop(Peer::client(&proxy, "POST / HTTP/1.1\r\n\r\n"));
+    let arrival = arrivals.recv_timeout(TIMEOUT).unwrap();
+    drop(proxy.replay(arrival.request.clone()));
+    drop((arrival.forward(), arrivals));
+    let mut peers = [(); 2].map(|()| Peer::new(server.accept().unwrap().0));
+    proxy.answer_timeout = Duration::ZERO;
+    assert_eq!(proxy.drain(), 2);
+    assert!(Peer::client(&proxy, "POST / HTTP/1.1\r\n\r\n").head().contains(" 502 "));
+    peers.iter_mut().for_each(|peer| peer.send("HTTP/1.1 204 No Content\r\n\r\n"));
+    proxy.answer_timeout = TIMEOUT;
+    assert_eq!(proxy.drain(), 0);
 }

@@ -7,7 +7,7 @@ use node_locks::RwLock;
 use super::Course;
 use crate::TestError;
 use crate::faults::test_scenario;
-use crate::report::print_notice;
+use crate::output::print_notice;
 use crate::runner::{Exit, Run, RunPlan};
 use crate::scenarios::{Fault, Label, REPLICA_LAG, REPLICA_LAG_RULE, Scenario};
 use crate::server::plan::Priority;
