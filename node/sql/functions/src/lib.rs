@@ -30,6 +30,7 @@ mod number;
 mod number_format;
 mod partition_hash;
 mod regexp;
+mod regexp_case_folding;
 mod regexp_syntax;
 mod result_limits;
 mod session_info;

@@ -16,7 +16,8 @@ use node_sql_catalog::session::memory_reservation;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 
-use super::regexp_syntax::{LineMode, needs_line_mode, needs_sharp_s_folding, translate_pattern};
+use super::regexp_case_folding::{fold_literals, has_expansion, may_have_expansion};
+use super::regexp_syntax::{LineMode, needs_line_mode, translate_pattern};
 use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 
 /// The regular expression functions. The first three arguments of each are `c` or `i` (whether the collation
@@ -47,7 +48,7 @@ struct CachedRegex {
     compiled_pattern: String,
     flags: String,
     has_line_mode: bool,
-    folds_sharp_s: bool,
+    folds_fully: bool,
     regex: Rc<Regex>,
 }
 
@@ -63,25 +64,25 @@ fn compiled_pattern(args: &Args<'_>, text: &str, match_type_arg: usize) -> Funct
         flags.push_str(&args.text(match_type_arg)?);
     }
     let has_line_mode = needs_line_mode(text);
-    let ignores_case = flags.chars().rfind(|flag| matches!(flag, 'c' | 'i')) == Some('i');
-    let folds_sharp_s = ignores_case && needs_sharp_s_folding(&pattern, text);
+    let folds_fully = (ignores_case(&flags) || pattern.contains("(?"))
+        && (may_have_expansion(&pattern) || has_expansion(text));
     CACHE.with_borrow_mut(|cache| {
         let is_same = |it: &&CachedRegex| {
             it.compiled_pattern == *pattern
                 && it.flags == flags
-                && (it.has_line_mode, it.folds_sharp_s) == (has_line_mode, folds_sharp_s)
+                && (it.has_line_mode, it.folds_fully) == (has_line_mode, folds_fully)
         };
         if let Some(cached) = cache.iter().find(is_same) {
             return Ok(cached.regex.clone());
         }
-        let regex = Rc::new(compile(&pattern, &flags, has_line_mode, folds_sharp_s)?);
+        let regex = Rc::new(compile(&pattern, &flags, has_line_mode, folds_fully)?);
         cache.insert(
             0,
             CachedRegex {
                 compiled_pattern: pattern.into_owned(),
                 flags,
                 has_line_mode,
-                folds_sharp_s,
+                folds_fully,
                 regex: regex.clone(),
             },
         );
@@ -90,13 +91,21 @@ fn compiled_pattern(args: &Args<'_>, text: &str, match_type_arg: usize) -> Funct
     })
 }
 
-fn compile(pattern: &str, flags: &str, has_line_mode: bool, folds_sharp_s: bool) -> Result<Regex, SqlError> {
+fn ignores_case(flags: &str) -> bool {
+    flags.chars().rfind(|flag| matches!(flag, 'c' | 'i')) == Some('i')
+}
+
+fn compile(pattern: &str, flags: &str, has_line_mode: bool, folds_fully: bool) -> Result<Regex, SqlError> {
     if pattern.is_empty() {
         return Err(SqlError::regexp_illegal_argument());
     }
     let [is_multiline, dot_matches_all, is_unix] = ['m', 'n', 'u'].map(|flag| flags.contains(flag));
     let mode = has_line_mode.then_some(LineMode { is_multiline, dot_matches_all, is_unix });
-    let mut builder = RegexBuilder::new(&translate_pattern(pattern, mode, folds_sharp_s)?);
+    let mut translated = translate_pattern(pattern, mode)?;
+    if folds_fully {
+        translated = fold_literals(&translated, ignores_case(flags))?;
+    }
+    let mut builder = RegexBuilder::new(&translated);
     builder.backtrack_limit(BACKTRACK_LIMIT).delegate_size_limit(MAX_COMPILED_BYTES);
     for flag in flags.chars() {
         match flag {

@@ -39,18 +39,7 @@ impl LineMode {
     }
 }
 
-/// Returns whether `ß` and `ss` must match each other, which the library's case folding does not provide. That needs a
-/// pattern in which a group may stand for any letters.
-pub(super) fn needs_sharp_s_folding(pattern: &str, text: &str) -> bool {
-    (pattern.contains('ß') || text.contains('ß'))
-        && pattern.matches("(?").count() == pattern.matches("(?:").count()
-}
-
-pub(super) fn translate_pattern(
-    pattern: &str,
-    mut mode: Option<LineMode>,
-    folds_sharp_s: bool,
-) -> Result<String, SqlError> {
+pub(super) fn translate_pattern(pattern: &str, mut mode: Option<LineMode>) -> Result<String, SqlError> {
     validate_pattern(pattern)?;
     let (mut out, mut rest, mut class_depth, mut outer_modes) = (String::new(), pattern, 0, Vec::new());
     while let Some(c) = take_char(&mut rest) {
@@ -67,17 +56,6 @@ pub(super) fn translate_pattern(
             _ if class_depth > 0 => {
                 class_depth -= usize::from(c == ']');
                 out.push(c);
-            }
-            ('ß' | 's' | 'S', _) if folds_sharp_s => {
-                let after = if c == 'ß' { Some(rest) } else { rest.strip_prefix(['s', 'S']) };
-                // A repeated letter matches only single letters.
-                match after.filter(|after| !after.starts_with(['*', '+', '?', '{'])) {
-                    Some(after) => {
-                        out.push_str("(?:ss|ß)");
-                        rest = after;
-                    }
-                    None => out.push(c),
-                }
             }
             ('(', Some(mode)) => {
                 let group = rest.strip_prefix('?').unwrap_or("");
@@ -99,7 +77,7 @@ pub(super) fn translate_pattern(
     Ok(expand_posix_classes(out))
 }
 
-fn take_char(rest: &mut &str) -> Option<char> {
+pub(super) fn take_char(rest: &mut &str) -> Option<char> {
     rest.chars().next().inspect(|c| *rest = &rest[c.len_utf8()..])
 }
 
