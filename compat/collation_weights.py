@@ -19,9 +19,9 @@ OUTPUT = ROOT / "node/common/sql-types/weights"
 ROOT_COLLATIONS = ("0900_as_cs", "unicode_520_ci", "unicode_ci", "general_ci")
 # These reorder most characters, so each has a whole table. ja_0900_as_cs ignores the fourth level.
 REORDERED = ("ja_0900_as_cs_ks", "zh_0900_as_cs")
-# The other character sets use the weights of utf8mb4, or have approximate ones.
+# These use the weights of utf8mb4, or need no table.
 UNICODE_CHARSETS = ("utf", "ucs2", "binary")
-SKIPPED = ("gb18030_unicode_520_ci", "latin2_czech_cs", "tis620_thai_ci")
+SKIPPED = ("gb18030_unicode_520_ci", "tis620_thai_ci")
 LETTERS = string.ascii_letters + "žŽиИ"
 MARKS = "".join(map(chr, range(0x300, 0x340)))
 KANA = "".join(
@@ -48,7 +48,10 @@ def weight_sql(collation: str) -> str:
 
 
 def parse(digits: str, collation: str) -> Weights:
-    if not collation.startswith("utf8mb4"):
+    if collation == "latin2_czech_cs":
+        # White space is dropped at the end of a string, and has the weight 2 elsewhere.
+        return [[2]] * 4 if digits == "01010100" else [list(it) for it in bytes.fromhex(digits)[:-1].split(b"\1")]
+    if not collation.startswith("utf8"):
         weights = list(bytes.fromhex(digits))
         half = len(weights) // 2
         return [weights[:half], weights[half:]] if collation == "cp1250_czech_cs" else [weights]
@@ -132,6 +135,7 @@ def write_sections(file: str, sections: dict[str, str]) -> None:
 def write_unicode_weights(session: Connection) -> None:
     for name in ROOT_COLLATIONS:
         (OUTPUT / f"{name}.txt").write_text("".join(character_lines(session, f"utf8mb4_{name}", "TRUE")))
+    (OUTPUT / "tolower_ci.txt").write_text("".join(character_lines(session, "utf8mb3_tolower_ci", "code < 0x10000")))
     tailorings = {}
     for collation, *_ in query(session, "SHOW COLLATION WHERE Charset = 'utf8mb4'"):
         name = collation.removeprefix("utf8mb4_")
@@ -177,7 +181,7 @@ def write_charset_weights(session: Connection) -> None:
                 session, collation, f"{exists} AND {weight_sql(collation)} <> HEX({encoded})", uses_lists=True
             )
         )
-        if collation == "cp1250_czech_cs":
+        if collation.endswith("_czech_cs"):
             lines += contraction_lines(session, collation, string.ascii_letters, string.ascii_letters)
         sections[collation] = "".join(lines)
     write_sections("charsets.txt", sections)

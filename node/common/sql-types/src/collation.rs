@@ -6,6 +6,7 @@ mod approximate;
 mod exact;
 mod tailoring;
 mod weight_table;
+mod word_order;
 
 use std::cmp::Ordering;
 use std::sync::LazyLock;
@@ -429,7 +430,7 @@ mod tests {
         }
         let checksum =
             weights.iter().fold(0_u64, |sum, byte| sum.wrapping_mul(257).wrapping_add((*byte).into()));
-        assert_eq!(checksum, 8_299_727_555_345_851_540);
+        assert_eq!(checksum, 13_801_400_785_628_267_924);
     }
 
     #[test]

@@ -1,13 +1,17 @@
 //! LIKE pattern matching.
 
-use crate::collation::{CollationRule, push_weights};
+use crate::collation::{CollationRule, ExactCollation, push_weights};
 
 /// Compares two characters under `rule`, or exactly if there is none.
 fn chars_equal(a: char, b: char, rule: Option<CollationRule>, scratch: &mut [Vec<u8>; 2]) -> bool {
     let Some(comparison) = rule.filter(|_| a != b) else { return a == b };
+    let exact = if let CollationRule::Exact(exact) = comparison { Some(exact) } else { None };
+    // On its own, a Thai tone mark can have the weight of a digit.
+    if exact.is_some_and(ExactCollation::is_thai) {
+        return a.eq_ignore_ascii_case(&b);
+    }
     if a.is_ascii() && b.is_ascii() {
         // In Turkish, I is not the capital of i.
-        let exact = if let CollationRule::Exact(exact) = comparison { Some(exact) } else { None };
         return exact.and_then(|exact| exact.ascii_equals(a, b)).unwrap_or(a.eq_ignore_ascii_case(&b));
     }
     for (c, weights) in [a, b].into_iter().zip(&mut *scratch) {

@@ -101,10 +101,11 @@ impl KeyHasher {
                     weights.fold(self.hash ^ FNV_OFFSET, |hash, it| (hash ^ it).wrapping_mul(FNV_PRIME));
             }
             CollationRule::Exact(exact)
-                if charset.starts_with("utf8") || collation.max_char_bytes() == 1 && exact.levels() == 1 =>
+                if charset.starts_with("utf8")
+                    || collation.max_char_bytes() == 1 && exact.weighs_characters_in_order() =>
             {
                 let mut weights = exact.weight_string(trimmed);
-                if charset.starts_with("utf8") && name.contains("_general_") {
+                if charset.starts_with("utf8") && (name.contains("_general_") || name.contains("_tolower_")) {
                     weights.chunks_mut(2).for_each(<[u8]>::reverse);
                 }
                 self.add_bytes(&weights);

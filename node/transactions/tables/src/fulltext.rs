@@ -104,7 +104,7 @@ pub fn normalize_word(comparison: CollationRule, word: &str) -> Vec<u8> {
         CollationRule::Accents { case: false } => {
             normalized.extend_from_slice(word.to_lowercase().as_bytes())
         }
-        CollationRule::Exact(exact) if exact.levels() > 1 => {
+        CollationRule::Exact(exact) if !exact.weighs_characters_in_order() => {
             return normalize_word(CollationRule::Accents { case: exact.is_case_sensitive() }, word);
         }
         _ => push_weights(comparison, word.as_bytes(), &mut normalized),

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use unicode_normalization::char::is_combining_mark;
 
 use super::weight_table::{Levels, WeightTable};
+use super::word_order::{THAI_LEADING_VOWELS, czech_weights, thai_weights};
 use super::{CHARSET_VERSION, COLLATIONS, CollationInfo, UNICODE_VERSION, WEIGHT_VERSIONS, trim_spaces};
 use crate::charset::Charset;
 
@@ -14,6 +15,7 @@ static UCA_900: WeightTable = WeightTable::new(include_str!("../../weights/0900_
 static UCA_520: WeightTable = WeightTable::new(include_str!("../../weights/unicode_520_ci.txt"));
 static UCA_400: WeightTable = WeightTable::new(include_str!("../../weights/unicode_ci.txt"));
 static GENERAL: WeightTable = WeightTable::new(include_str!("../../weights/general_ci.txt"));
+static LOWER_CASE: WeightTable = WeightTable::new(include_str!("../../weights/tolower_ci.txt"));
 /// Sections that start with the names of their collations in brackets.
 const TAILORINGS: &str = include_str!("../../weights/tailorings.txt");
 /// Sections with the characters whose weights are not their encoded bytes.
@@ -48,10 +50,20 @@ impl RootWeights {
     }
 }
 
+/// How the weights of a string's characters form its key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KeyLayout {
+    /// One level after the other.
+    Levels,
+    Czech,
+    Thai,
+}
+
 /// A collation's weights. The Unicode character sets share those of `utf8mb4`.
 pub struct ExactCollation {
     pub(super) sqlite_name: String,
     levels: usize,
+    layout: KeyLayout,
     pub(super) pads: bool,
     root: RootWeights,
     tailoring: WeightTable,
@@ -96,6 +108,7 @@ impl ExactCollation {
                     (RootWeights::Table(root_table(name)), tailoring.unwrap_or_default())
                 }
                 (UNICODE_VERSION, _) if is_unicode => return shared(),
+                (CHARSET_VERSION, "tolower_ci") => (RootWeights::Table(&LOWER_CASE), ""),
                 (CHARSET_VERSION, "unicode_520_ci") if !is_unicode => return shared(),
                 (CHARSET_VERSION, "ja_0900_as_cs" | "ja_0900_as_cs_ks") => {
                     (RootWeights::Table(&UCA_900), JAPANESE)
@@ -104,7 +117,11 @@ impl ExactCollation {
                 // This collation tells ß from s.
                 (CHARSET_VERSION, "general_mysql500_ci") => (RootWeights::Table(&GENERAL), "DF DF"),
                 (CHARSET_VERSION, _) if !is_unicode => {
-                    let tailoring = if name == "bin" { "" } else { find_section(CHARSETS, info.name)? };
+                    let tailoring = if matches!(name, "bin" | "thai_ci") {
+                        ""
+                    } else {
+                        find_section(CHARSETS, info.name)?
+                    };
                     (RootWeights::Encoding(Charset::by_name(charset)?), tailoring)
                 }
                 _ => return None,
@@ -124,6 +141,11 @@ impl ExactCollation {
                 info.id
             ),
             levels: 1 + levels,
+            layout: match name {
+                "latin2_czech_cs" => KeyLayout::Czech,
+                "tis620_thai_ci" => KeyLayout::Thai,
+                _ => KeyLayout::Levels,
+            },
             pads: !name.contains("0900"),
             root,
             contractions: tailoring.contractions(),
@@ -131,7 +153,9 @@ impl ExactCollation {
             ascii_weights: Vec::new(),
             key_bytes: [0; 256],
         };
-        collation.assign_key_bytes();
+        if collation.layout == KeyLayout::Levels {
+            collation.assign_key_bytes();
+        }
         collation
     }
 
@@ -175,6 +199,16 @@ impl ExactCollation {
         weights
     }
 
+    /// Returns the weights of a whole key, unless it has one level after the other.
+    fn reordered_weights(&self, text: &[u8]) -> Option<Vec<u16>> {
+        let text = || String::from_utf8_lossy(text);
+        match self.layout {
+            KeyLayout::Levels => None,
+            KeyLayout::Czech => Some(czech_weights(&text(), |part, level| self.weights(part, level))),
+            KeyLayout::Thai => Some(thai_weights(&text(), |letters| self.weights(letters, 0))),
+        }
+    }
+
     /// Appends an even byte for each Unicode weight of ASCII. The odd bytes between them precede all other weights.
     fn encode_primary(&self, weights: &[u16], out: &mut Vec<u8>) {
         if matches!(self.root, RootWeights::Encoding(_)) {
@@ -194,6 +228,9 @@ impl ExactCollation {
     /// Appends bytes that sort like the string. Indexes store them.
     pub(super) fn push_key(&self, text: &[u8], out: &mut Vec<u8>) {
         let text = if self.pads { trim_spaces(text) } else { text };
+        if let Some(weights) = self.reordered_weights(text) {
+            return encode_small_weights(&weights, out);
+        }
         let start = out.len();
         let mut rest = text;
         while let [byte, tail @ ..] = rest
@@ -247,6 +284,9 @@ impl ExactCollation {
 
     /// Returns the result of MySQL's WEIGHT_STRING().
     pub fn weight_string(&self, text: &str) -> Vec<u8> {
+        if let Some(weights) = self.reordered_weights(text.as_bytes()) {
+            return weights.into_iter().map(|weight| weight as u8).collect();
+        }
         let mut levels: Vec<_> = (0..self.levels).map(|level| self.weights(text, level)).collect();
         // Only kana have weights on the fourth level.
         levels.pop_if(|last| self.levels == 4 && last.is_empty());
@@ -256,9 +296,13 @@ impl ExactCollation {
         }
     }
 
-    /// Returns how many of the levels of base letters, accents, case and kana type the collation compares.
-    pub fn levels(&self) -> usize {
-        self.levels
+    /// Returns whether the weights of a word are the weights of its characters, in their order.
+    pub fn weighs_characters_in_order(&self) -> bool {
+        self.levels == 1 && self.layout == KeyLayout::Levels
+    }
+
+    pub(crate) fn is_thai(&self) -> bool {
+        self.layout == KeyLayout::Thai
     }
 
     pub fn is_case_sensitive(&self) -> bool {
@@ -270,6 +314,7 @@ impl ExactCollation {
         let digraphs = self.contractions.iter().filter(|(text, _)| !text.contains(is_combining_mark));
         let mut starts = digraphs.filter_map(|(text, _)| text.chars().next());
         starts.any(|start| self.primary_weights(start) == self.primary_weights(c))
+            || self.is_thai() && THAI_LEADING_VOWELS.contains(&c)
     }
 }
 

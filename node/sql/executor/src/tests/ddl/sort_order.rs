@@ -69,6 +69,27 @@ fn indexes_in_other_character_sets_find_their_rows_before_and_after_the_upgrade(
 }
 
 #[test]
+fn czech_thai_and_lower_case_indexes_are_readable_before_and_after_the_upgrade() {
+    for (collation, words, [old_order, new_order]) in [
+        ("latin2_czech_cs", "('chata'), ('hrad')", ["chata,hrad", "hrad,chata"]),
+        ("tis620_thai_ci", "('ขา'), ('เก')", ["ขา,เก", "เก,ขา"]),
+        ("utf8mb3_tolower_ci", "('é'), ('f')", ["é,f", "f,é"]),
+    ] {
+        let mixed = TestServer::with_peer_format(CHARSET_WEIGHTS - 1);
+        let create = format!("CREATE TABLE t (w VARCHAR(9) COLLATE {collation} PRIMARY KEY)");
+        mixed.client().run(&format!("{create}; INSERT INTO t VALUES {words}"));
+        let upgraded = TestServer::with_store(&mixed.store);
+        let mut client = upgraded.client();
+        for order in [old_order, new_order] {
+            let found = "SELECT GROUP_CONCAT(w ORDER BY w) FROM t JOIN t AS same USING (w)";
+            assert_eq!(client.rows(found), order);
+            assert!(!client.rows("CHECK TABLE t").to_lowercase().contains("corrupt"));
+            upgraded.sessions().start_takeover_cleanup().expect("a thread").join().expect("no panic");
+        }
+    }
+}
+
+#[test]
 fn child_row_that_would_lose_its_parent_keeps_the_old_weights_in_both_tables() {
     let mixed = TestServer::with_peer_format(CHARSET_WEIGHTS - 1);
     mixed.client().run(
