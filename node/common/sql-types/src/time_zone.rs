@@ -68,6 +68,11 @@ impl SqlTimeZone {
         SYSTEM_ZONE.get().map_or(Self::UTC, Self::Named)
     }
 
+    /// Returns whether the zone has rules, which may repeat an hour.
+    pub fn is_named(self) -> bool {
+        matches!(self, Self::Named(_))
+    }
+
     /// Returns the abbreviation that is in use now, such as `CEST`.
     pub fn current_abbreviation(self) -> String {
         match self {
@@ -125,6 +130,16 @@ impl SqlTimeZone {
     /// Converts a local time to UTC. An ambiguous time resolves to its first occurrence.
     pub fn local_to_utc(self, local_time: DateTime) -> DateTime {
         self.resolve_local(local_time).0
+    }
+
+    /// If a local time occurs twice, returns when the clocks are put back and when it occurs again, in UTC.
+    pub fn repetition(self, local_time: DateTime) -> Option<(DateTime, DateTime)> {
+        let Self::Named(zone) = self else { return None };
+        let first = Timestamp::from_microsecond(self.local_to_utc(local_time).to_micros()).ok()?;
+        let change = zone.following(first).next()?;
+        let (change, again) =
+            (change.timestamp().as_microsecond(), local_time.add_seconds(-change.offset().seconds()));
+        (again.to_micros() >= change).then(|| (DateTime::from_micros(change), again))
     }
 
     /// Converts a local time to UTC and returns whether that local time exists. A time in a daylight saving
@@ -188,8 +203,13 @@ pub fn has_utc_offset(text: &str) -> bool {
     parse_with_offset(text).is_some()
 }
 
+/// Marks a stored TIMESTAMP as an instant. The zero date has no offset.
+pub fn with_utc_offset(stored: String) -> String {
+    if stored.starts_with("0000") { stored } else { stored + "+00:00" }
+}
+
 /// Parses a datetime with a UTC offset. Returns it in UTC, with its number of fractional digits.
-fn parse_with_offset(text: &str) -> Option<(DateTime, u8)> {
+pub fn parse_with_offset(text: &str) -> Option<(DateTime, u8)> {
     let (datetime, offset) = text.split_at_checked(text.len().checked_sub(6)?)?;
     let shape = offset.bytes().map(|c| if c.is_ascii_digit() { b'0' } else { c });
     if !(shape.clone().eq(*b"+00:00") || shape.eq(*b"-00:00")) || offset == "-00:00" {
@@ -234,6 +254,13 @@ mod tests {
         }
         assert_eq!(berlin.local_to_utc(at("2024-10-27 02:30:00")), at("2024-10-27 00:30:00"));
         assert_eq!(berlin.resolve_local(at("2024-03-31 02:30:00")), (at("2024-03-31 01:00:00"), false));
+        let repeated = (at("2024-10-27 01:00:00"), at("2024-10-27 01:30:00"));
+        assert_eq!(berlin.repetition(at("2024-10-27 02:30:00")), Some(repeated));
+        for once in
+            ["2024-10-27 01:59:59", "2024-10-27 03:00:00", "2024-03-31 01:30:00", "2024-03-31 02:30:00"]
+        {
+            assert_eq!(berlin.repetition(at(once)), None, "{once}");
+        }
         assert_eq!(SqlTimeZone::by_name("europe/berlin"), Some(berlin));
         assert_eq!(SqlTimeZone::by_name("Mars/Olympus"), None);
         assert_eq!(SqlTimeZone::by_name("-13:59"), Some(SqlTimeZone::Fixed(-50_340)));

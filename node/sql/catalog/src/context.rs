@@ -547,11 +547,12 @@ pub struct SessionContext {
 }
 
 impl SessionContext {
-    /// Returns the catalog version under which stored program plans may be shared between sessions, or `None`
-    /// if this session has temporary or locked tables.
+    /// Returns the version under which stored program plans may be shared between sessions, or `None` if this
+    /// session has temporary or locked tables. A plan depends on the catalog, and on whether the time zone is named.
     pub fn plan_cache_version(&self, catalog: u64) -> Option<u64> {
         let session = self.session.lock();
-        (session.temporary_tables.is_empty() && session.locked_tables.is_none()).then_some(catalog)
+        let version = catalog << 1 | u64::from(session.variables.zone().is_named());
+        (session.temporary_tables.is_empty() && session.locked_tables.is_none()).then_some(version)
     }
 }
 

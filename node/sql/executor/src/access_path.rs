@@ -84,6 +84,8 @@ pub(crate) struct AccessPath {
     pub(crate) list_mask: u8,
     /// Bit mask of the equality columns that may match NULL.
     pub(crate) null_mask: u8,
+    /// Bit mask of the scan's arguments that are TIMESTAMP values in UTC instead of local times.
+    pub(crate) utc_arguments: u64,
     /// Whether SQLite reads the key of each row that satisfies the query's conditions.
     pub(crate) reports_matches: bool,
     /// Whether the index entries determine all columns that the query reads.
@@ -143,6 +145,10 @@ impl AccessPath {
     /// Returns whether the scan's argument at this position is an IN list.
     pub(crate) fn is_list(self, argument: usize) -> bool {
         argument < usize::from(self.equal) && self.list_mask >> argument & 1 == 1
+    }
+
+    pub(crate) fn is_utc(self, argument: usize) -> bool {
+        argument < u64::BITS as usize && self.utc_arguments >> argument & 1 == 1
     }
 
     /// Returns whether the path matches at most one entry of `index`.

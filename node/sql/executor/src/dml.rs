@@ -31,7 +31,7 @@ use node_sql_types::schema::programs::{Trigger, TriggerEvent};
 use node_sql_types::schema::{ColumnDef, ColumnDefault};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, DateTime};
-use node_sql_types::time_zone::{SqlTimeZone, unambiguous_timestamp};
+use node_sql_types::time_zone::{SqlTimeZone, unambiguous_timestamp, with_utc_offset};
 use node_sql_types::types::{ColumnType, Value};
 use node_store_api::row_store::{HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, RowStore};
 use node_tables::column_conversion::{
@@ -194,8 +194,7 @@ impl<'a> DmlExecutor<'a> {
             let rows = [(TriggerEvent::Insert, old), (TriggerEvent::Delete, &*new)];
             // An INSERT has no old row, a DELETE no new one.
             let rows = rows.into_iter().filter(|(without, _)| *without != trigger.event);
-            let mut locals: Vec<Value> =
-                rows.flat_map(|(_, row)| row_in_time_zone(table, row, self.zone).into_owned()).collect();
+            let mut locals: Vec<Value> = rows.flat_map(|(_, row)| trigger_variables(table, row)).collect();
             let mut runner = FunctionOrTriggerRunner::new(self.engine, self.catalog);
             run(program, &mut locals, &mut runner)?;
             // MySQL discards the warnings of a trigger.
@@ -203,7 +202,7 @@ impl<'a> DmlExecutor<'a> {
             drop(runner);
             if before && event != TriggerEvent::Delete {
                 let first = if event == TriggerEvent::Update { table.columns.len() } else { 0 };
-                let given = row_in_time_zone(table, new, self.zone).into_owned();
+                let given: Vec<Value> = trigger_variables(table, new).collect();
                 for (position, column) in table.columns.iter().enumerate() {
                     let value = std::mem::replace(&mut locals[first + position], Value::Null);
                     if value.is_null() {
@@ -525,6 +524,14 @@ impl<'a> DmlExecutor<'a> {
             }
         }
     }
+}
+
+/// Returns a stored row as the variables of OLD or NEW, in which a TIMESTAMP is an instant.
+fn trigger_variables(table: &TableDef, row: &[Value]) -> impl Iterator<Item = Value> {
+    table.columns.iter().zip(row).map(|(column, value)| match (&column.ty, value.clone()) {
+        (ColumnType::Timestamp(_), Value::Text(utc)) => Value::Text(with_utc_offset(utc)),
+        (_, value) => value,
+    })
 }
 
 /// Converts the TIMESTAMP columns of a stored row to the session's time zone, as [`unambiguous_timestamp`] does.

@@ -8,6 +8,7 @@ mod assignments;
 mod signal;
 
 use std::cell::RefCell;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
 use node_error_codes::{
@@ -17,7 +18,7 @@ use node_error_codes::{
 };
 use node_sql_catalog::context::{KillSignal, SessionContext, Warning};
 use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
-use node_sql_catalog::schema::stored_program::{CompiledRoutine, convert_for_variable};
+use node_sql_catalog::schema::stored_program::{CompiledRoutine, convert_for_variable, to_local_time};
 use node_sql_catalog::session::retry::RetryBudget;
 use node_sql_parser::stored_program::{
     Block, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
@@ -169,6 +170,7 @@ pub(crate) fn call(
         .filter(|((parameter, _), _)| parameter.mode != ParameterMode::In)
         .filter_map(|((parameter, target), value)| {
             let column = ColumnMeta::expression(parameter.name.clone(), parameter.ty.clone());
+            let value = to_local_time(value, &parameter.ty, runner.context());
             Some(OutParameter { column, target: target?, value })
         })
         .collect())
@@ -179,7 +181,7 @@ enum ProgramControlFlow {
     Next,
     Leave(String),
     Iterate(String),
-    Return(Value),
+    Return,
     /// An EXIT handler has run, so the block at this depth ends.
     Exit(usize),
 }
@@ -208,11 +210,32 @@ struct Interpreter<'p, 'r> {
     /// The conditions that are currently being handled.
     handled: Vec<HandledCondition>,
     kill: Arc<KillSignal>,
+    function: Option<&'p CompiledRoutine>,
+    /// The value of the last RETURN. It remains the result if a handler continues and no other RETURN follows.
+    result: Option<Value>,
 }
 
-/// Runs a program with its first variables set from `locals`. Returns the result if it is a function.
+/// Runs a procedure or trigger with its first variables set from `locals`.
 pub(crate) fn run(
     program: &StoredProgram,
+    locals: &mut Vec<Value>,
+    runner: &mut dyn StatementRunner,
+) -> SqlResult<()> {
+    run_program(program, None, locals, runner).map(drop)
+}
+
+/// Runs a function. Returns `None` if it ends without RETURN.
+pub(crate) fn run_function(
+    function: &CompiledRoutine,
+    arguments: &mut Vec<Value>,
+    runner: &mut dyn StatementRunner,
+) -> SqlResult<Option<Value>> {
+    run_program(&function.program, Some(function), arguments, runner)
+}
+
+fn run_program(
+    program: &StoredProgram,
+    function: Option<&CompiledRoutine>,
     locals: &mut Vec<Value>,
     runner: &mut dyn StatementRunner,
 ) -> SqlResult<Option<Value>> {
@@ -237,16 +260,15 @@ pub(crate) fn run(
         active: Vec::new(),
         handled: Vec::new(),
         kill,
+        function,
+        result: None,
     };
     let flow = run.run_statement(&program.body);
     session.lock().variables.exit_program();
     if let Some(database) = caller_database {
         session.lock().database = database;
     }
-    match flow? {
-        ProgramControlFlow::Return(value) => Ok(Some(value)),
-        _ => Ok(None),
-    }
+    flow.map(|_| run.result)
 }
 
 /// Returns condition 1329 (no data), which is neither an error nor a warning but can trigger a handler.
@@ -276,15 +298,16 @@ impl<'p> Interpreter<'p, '_> {
                 None => self.run_statements(otherwise.as_deref().unwrap_or_default()),
             },
             ProgramStatement::Case { selector, arms, otherwise } => {
-                let selected = self.evaluate(selector).and_then(|position| {
-                    let arm = position.text().parse::<usize>().ok().and_then(|position| arms.get(position));
-                    arm.or(otherwise.as_ref()).ok_or_else(|| {
-                        SqlError::new(ER_SP_CASE_NOT_FOUND, "Case not found for CASE statement")
-                    })
-                });
-                match selected {
-                    Ok(steps) => self.run_statements(steps),
-                    Err(error) => self.handle_error(error),
+                let position = match self.run_step(|run| run.evaluate(selector))? {
+                    Continue(position) => position.text().parse::<usize>().ok(),
+                    Break(flow) => return Ok(flow),
+                };
+                match position.and_then(|position| arms.get(position)).or(otherwise.as_ref()) {
+                    Some(steps) => self.run_statements(steps),
+                    None => self.handle_error(SqlError::new(
+                        ER_SP_CASE_NOT_FOUND,
+                        "Case not found for CASE statement",
+                    )),
                 }
             }
             ProgramStatement::Loop { label, condition, body, until } => {
@@ -292,12 +315,10 @@ impl<'p> Interpreter<'p, '_> {
             }
             ProgramStatement::Leave(label) => Ok(ProgramControlFlow::Leave(label.clone())),
             ProgramStatement::Iterate(label) => Ok(ProgramControlFlow::Iterate(label.clone())),
-            ProgramStatement::Return(piece) => {
-                self.runner.context().session.lock().clear_warnings();
-                self.with_strict_mode(|run| run.evaluate(piece))
-                    .map(ProgramControlFlow::Return)
-                    .or_else(|error| self.handle_error(error))
-            }
+            ProgramStatement::Return(piece) => Ok(self
+                .run_step(|run| run.set_result(piece))?
+                .break_value()
+                .unwrap_or(ProgramControlFlow::Return)),
             ProgramStatement::Sql(piece) => self.run_sql(piece),
             ProgramStatement::Signal(signal) => {
                 let raised = self.signal(signal);
@@ -307,46 +328,63 @@ impl<'p> Interpreter<'p, '_> {
                 let raised = self.resignal(signal.as_ref());
                 self.handle_signal(raised)
             }
-            leaf => match self.run_cursor_statement(leaf) {
-                Ok(()) => Ok(ProgramControlFlow::Next),
-                Err(error) => self.handle_error(error),
-            },
+            leaf => Ok(self
+                .run_step(|run| run.run_cursor_statement(leaf))?
+                .break_value()
+                .unwrap_or(ProgramControlFlow::Next)),
         }
     }
 
-    /// Runs the first branch whose condition is true, or returns `None` if there is none. If evaluating a
-    /// condition raises an error, no later branch runs.
+    /// Runs a step that is not an SQL statement, such as the condition of IF. If it raises an error or a warning that
+    /// has a handler, the enclosing statement is abandoned, and this breaks with the flow after the handler.
+    fn run_step<T>(
+        &mut self,
+        step: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<ControlFlow<ProgramControlFlow, T>> {
+        self.runner.context().session.lock().clear_warnings();
+        match step(self) {
+            Ok(value) => Ok(self.handle_warning()?.map_or(Continue(value), Break)),
+            Err(error) => self.handle_error(error).map(Break),
+        }
+    }
+
+    fn set_result(&mut self, piece: &SqlFragment) -> SqlResult<()> {
+        let function = self.function.ok_or_else(|| SqlError::internal("RETURN outside a function"))?;
+        self.result = Some(Value::Null);
+        let value = self.with_strict_mode(|run| run.evaluate(piece))?;
+        self.result = Some(function.convert_return_value(value, self.runner.context())?);
+        Ok(())
+    }
+
+    /// Runs the first branch whose condition is true, or returns `None` if there is none.
     fn run_first_matching_branch(
         &mut self,
         arms: &'p [(SqlFragment, Vec<ProgramStatement>)],
     ) -> SqlResult<Option<ProgramControlFlow>> {
         for (condition, steps) in arms {
-            match self.evaluate_condition(condition) {
-                Ok(true) => return self.run_statements(steps).map(Some),
-                Ok(false) => {}
-                Err(error) => return self.handle_error(error).map(Some),
+            match self.evaluate_condition(condition)? {
+                Continue(true) => return self.run_statements(steps).map(Some),
+                Continue(false) => {}
+                Break(flow) => return Ok(Some(flow)),
             }
         }
         Ok(None)
     }
 
-    /// Initializes the declared variables of a block.
-    fn declare(&mut self, slots: &[usize], default: Option<&SqlFragment>) -> SqlResult<()> {
-        slots.iter().try_for_each(|slot| {
-            let value =
-                default.map_or(Ok(Value::Null), |default| self.with_strict_mode(|run| run.evaluate(default)));
-            self.assign(*slot, value)
-        })
+    fn declare(&mut self, slot: usize, default: Option<&SqlFragment>) -> SqlResult<()> {
+        let value =
+            default.map_or(Ok(Value::Null), |default| self.with_strict_mode(|run| run.evaluate(default)));
+        self.assign(slot, value)
     }
 
     fn run_block(&mut self, block: &'p Block) -> SqlResult<ProgramControlFlow> {
+        // Only the handlers of enclosing blocks can catch a condition in a variable declaration, because this
+        // block's handlers are not active yet.
         for (slots, default) in &block.variables {
-            if let Err(error) = self.declare(slots, default.as_ref()) {
-                // Only the handlers of enclosing blocks can catch an error in a variable declaration, because
-                // this block's handlers are not active yet.
-                match self.handle_error(error)? {
-                    ProgramControlFlow::Next => {}
-                    other => return Ok(other),
+            for slot in slots {
+                match self.run_step(|run| run.declare(*slot, default.as_ref()))? {
+                    Continue(()) | Break(ProgramControlFlow::Next) => {}
+                    Break(other) => return Ok(other),
                 }
             }
         }
@@ -374,10 +412,10 @@ impl<'p> Interpreter<'p, '_> {
         until: Option<&'p SqlFragment>,
     ) -> SqlResult<ProgramControlFlow> {
         loop {
-            match condition.map_or(Ok(true), |condition| self.evaluate_condition(condition)) {
-                Ok(true) => {}
-                Ok(false) => return Ok(ProgramControlFlow::Next),
-                Err(error) => return self.handle_error(error),
+            match condition.map_or(Ok(Continue(true)), |condition| self.evaluate_condition(condition))? {
+                Continue(true) => {}
+                Continue(false) => return Ok(ProgramControlFlow::Next),
+                Break(flow) => return Ok(flow),
             }
             match self.run_statements(body)? {
                 ProgramControlFlow::Next => {}
@@ -385,10 +423,10 @@ impl<'p> Interpreter<'p, '_> {
                 ProgramControlFlow::Leave(of) if label == Some(&of) => return Ok(ProgramControlFlow::Next),
                 other => return Ok(other),
             }
-            match until.map_or(Ok(false), |until| self.evaluate_condition(until)) {
-                Ok(false) => {}
-                Ok(true) => return Ok(ProgramControlFlow::Next),
-                Err(error) => return self.handle_error(error),
+            match until.map_or(Ok(Continue(false)), |until| self.evaluate_condition(until))? {
+                Continue(false) => {}
+                Continue(true) => return Ok(ProgramControlFlow::Next),
+                Break(flow) => return Ok(flow),
             }
         }
     }
@@ -405,10 +443,10 @@ impl<'p> Interpreter<'p, '_> {
         (0..self.active.len()).rev().find_map(|depth| Some((depth, best(self.active[depth])?)))
     }
 
-    /// Runs the handler for the statement's last warning that has one.
-    fn handle_warning(&mut self) -> SqlResult<ProgramControlFlow> {
+    /// Runs the handler for the statement's last warning that has one. Returns `None` if there is none.
+    fn handle_warning(&mut self) -> SqlResult<Option<ProgramControlFlow>> {
         if self.active.iter().all(|handlers| handlers.is_empty()) {
-            return Ok(ProgramControlFlow::Next);
+            return Ok(None);
         }
         // Ignore the warning that a SET has no effect in Borealis. MySQL does not raise it, so stored
         // programs do not expect their handlers to run for it.
@@ -429,9 +467,7 @@ impl<'p> Interpreter<'p, '_> {
             .rev()
             .filter(is_handled)
             .find_map(with_handler);
-        found.map_or(Ok(ProgramControlFlow::Next), |(handler, condition, level)| {
-            self.run_handler(handler, condition, level)
-        })
+        found.map(|(handler, condition, level)| self.run_handler(handler, condition, level)).transpose()
     }
 
     /// Raises the condition of SIGNAL or RESIGNAL, or the error that occurred in building it.
@@ -585,7 +621,7 @@ impl<'p> Interpreter<'p, '_> {
         });
         match is_diagnostic {
             Ok(true) => Ok(ProgramControlFlow::Next),
-            Ok(false) => self.handle_warning(),
+            Ok(false) => Ok(self.handle_warning()?.unwrap_or(ProgramControlFlow::Next)),
             Err(error) => self.handle_error(error),
         }
     }
@@ -634,8 +670,11 @@ impl<'p> Interpreter<'p, '_> {
         with_strict_mode(&context, || read(self))
     }
 
-    fn evaluate_condition(&mut self, piece: &SqlFragment) -> SqlResult<bool> {
-        Ok(self.evaluate(piece)? == Value::Int(1))
+    fn evaluate_condition(
+        &mut self,
+        piece: &SqlFragment,
+    ) -> SqlResult<ControlFlow<ProgramControlFlow, bool>> {
+        self.run_step(|run| Ok(run.evaluate(piece)? == Value::Int(1)))
     }
 }
 

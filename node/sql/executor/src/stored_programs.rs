@@ -24,7 +24,7 @@ use node_tables::definition::TableDef;
 use crate::connection::{BindValues, QueryEngine, with_current_engine, with_translate_context};
 use crate::definer_context::DefinerContext;
 use crate::dml::DmlExecutor;
-use crate::interpreter::{StatementRunner, recursion_depth, run};
+use crate::interpreter::{StatementRunner, recursion_depth, run_function};
 use crate::rows::with_txn;
 use crate::schema::{SchemaView, is_unsupported_procedure};
 use crate::virtual_table::SourceReads;
@@ -168,9 +168,8 @@ pub(crate) fn call_function(
             }
             None => None,
         };
-        let value = run(&found.program, &mut values, &mut FunctionOrTriggerRunner::new(engine, &view))?;
-        let ended = || SqlError::new(ER_SP_NORETURNEND, format!("FUNCTION {name} ended without RETURN"));
-        found.convert_return_value(value.ok_or_else(ended)?, &engine.context)
+        let value = run_function(&found, &mut values, &mut FunctionOrTriggerRunner::new(engine, &view))?;
+        value.ok_or_else(|| SqlError::new(ER_SP_NORETURNEND, format!("FUNCTION {name} ended without RETURN")))
     });
     called.unwrap_or_else(|| Err(SqlError::internal("a stored function was called outside a statement")))
 }

@@ -22,7 +22,7 @@ use node_sql_catalog::session::memory_reservation::reserve_cell_memory;
 use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::isolation::IsolationLevel;
-use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::time_zone::{SqlTimeZone, with_utc_offset};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 use node_store_api::keys::{ROW_INDEX, index_range};
 use node_store_api::row_store::{ReadMode, RowStore, StoreTxn};
@@ -418,11 +418,16 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
     let (offered, order_by) =
         unsafe { (slice(info.aConstraint, info.nConstraint), slice(info.aOrderBy, info.nOrderBy)) };
     let raw: *mut ffi::sqlite3_index_info = info;
+    // An equality on a hidden UTC column searches its TIMESTAMP column.
+    let utc_source = |c: &ffi::sqlite3_index_constraint| {
+        let is_usable = constraint_op(c.op) == ConstraintOp::Eq && offered.len() <= u64::BITS as usize;
+        utc_column_source(table, column_of(c.iColumn)).filter(|_| is_usable)
+    };
     let constraints: Vec<Constraint> = offered
         .iter()
         .zip(0..)
         .map(|(c, position)| {
-            let column = column_of(c.iColumn);
+            let column = utc_source(c).unwrap_or(column_of(c.iColumn));
             let op = constraint_op(c.op);
             let comparison = matches!(
                 op,
@@ -476,13 +481,21 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
     };
     let mut choice = choose_access_plan(table, &statistics, &constraints, &order, purpose);
     let index = table.indexes.get(usize::from(choice.path.index)).filter(|index| !index.primary);
-    let reads_utc_columns =
-        info.colUsed >> (table.columns.len() + 1).min(63) != 0 && timestamp_columns(table).next().is_some();
+    let is_used = |(n, _): &(usize, usize)| info.colUsed >> (table.columns.len() + 1 + n).min(63) & 1 == 1;
+    let utc_sources = timestamp_columns(table)
+        .enumerate()
+        .filter(is_used)
+        .fold(0, |mask, (_, source)| mask | 1 << source.min(63));
     choice.path.is_covering =
-        !reads_utc_columns && index.is_some_and(|index| is_covering_index(table, index, info.colUsed));
-    if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) && !reads_utc_columns {
-        HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed, &mut choice);
+        utc_sources == 0 && index.is_some_and(|index| is_covering_index(table, index, info.colUsed));
+    if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) {
+        HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed | utc_sources, &mut choice);
     }
+    choice.path.utc_arguments = choice
+        .arguments
+        .iter()
+        .rev()
+        .fold(0, |mask, at| mask << 1 | u64::from(utc_source(&offered[*at]).is_some()));
     info.idxNum = module.number_of_path(choice.path);
     // SAFETY: `info` and its arrays are valid during this call.
     unsafe { write_index_info(info, &choice) }
@@ -644,14 +657,20 @@ unsafe extern "C" fn filter(
             Err(error) => return to_sqlite_code(Err(error), cursor),
         }
         let path = cursor.module.path(bits);
+        let argument = |position: usize, value: Value| match value {
+            Value::Text(utc) if path.is_utc(position) => Value::Text(with_utc_offset(utc)),
+            other => other,
+        };
         let mut arguments: Vec<ScanConstraintValue> = Vec::with_capacity(values.len());
         for (position, &value) in values.iter().enumerate() {
             // SAFETY: the values are arguments of this call; `write_index_info` requested each IN list as a whole.
             arguments.push(unsafe {
                 if path.is_list(position) {
-                    ScanConstraintValue::Many(copy_in_list(value))
+                    ScanConstraintValue::Many(
+                        copy_in_list(value).into_iter().map(|it| argument(position, it)).collect(),
+                    )
                 } else {
-                    ScanConstraintValue::One(copy_value(value))
+                    ScanConstraintValue::One(argument(position, copy_value(value)))
                 }
             });
         }

@@ -32,6 +32,7 @@ use crate::dml::upsert::OnDuplicateKeyContext;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::operator_chains::OperatorChain;
 use crate::expression::parameters::ParameterInference;
+use crate::expression::timestamps::SelectedUtcColumn;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::expression::user_variables::VariableAssignments;
@@ -48,6 +49,7 @@ pub(crate) struct BoundCte {
     pub(crate) sql: String,
     pub(crate) columns: Vec<ColumnMeta>,
     pub(crate) dependencies: ColumnDependencies,
+    pub(crate) utc_columns: Vec<SelectedUtcColumn>,
     /// The number of references to this CTE bound so far.
     pub(crate) reference_count: usize,
     /// The tables that a statement uses if it refers to the CTE.
@@ -433,6 +435,10 @@ impl<'a> Binder<'a> {
             self.record_trigger_column(&local.name, Privileges::SELECT);
             let (source, ty) = (BindParameterSource::Local(local.slot), local.column.ty.clone());
             return Ok(match qualifier {
+                // MySQL reads a variable as a local time, even to copy it.
+                [] if matches!(ty, ColumnType::Timestamp(_)) => {
+                    TypedExpr::new(sql!("timestamp_to_local({})", Sql::from_bind(source)), ty)
+                }
                 [] => TypedExpr::new(Sql::from_bind(source), ty).with_coercibility(Coercibility::Implicit),
                 _ => TypedExpr::row_column(source, ty),
             });

@@ -18,7 +18,7 @@ mod operators;
 pub(crate) mod out_of_range;
 pub(crate) mod parameters;
 pub(crate) mod result_types;
-mod timestamps;
+pub(crate) mod timestamps;
 pub(crate) mod type_rules;
 pub(crate) mod typed_expr;
 pub(crate) mod user_variables;

@@ -12,6 +12,7 @@ use node_tables::definition::TableDef;
 
 use super::sql::{Sql, quote_identifier, sql};
 use crate::clause::Clause;
+use crate::expression::timestamps::UtcColumn;
 use crate::expression::type_rules::max_char_length;
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind, column_coercibility};
 use crate::query::select::ColumnDependencies;
@@ -61,6 +62,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) base: Option<(usize, usize)>,
     /// For a computed column of a view that is changed: the `base` of each column that it reads.
     pub(crate) operands: Vec<(usize, usize)>,
+    /// For a TIMESTAMP column of a merged view or derived table: its UTC value.
+    pub(crate) utc: Option<UtcColumn>,
 }
 
 impl ScopeColumn {
@@ -81,6 +84,7 @@ impl ScopeColumn {
             boolean_flags: None,
             base: None,
             operands: Vec::new(),
+            utc: None,
         }
     }
 }

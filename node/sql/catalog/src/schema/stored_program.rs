@@ -8,7 +8,7 @@ use node_sql_types::schema::ColumnDef;
 use node_sql_types::schema::programs::Routine;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
-use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset, has_utc_offset, unambiguous_timestamp};
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset, with_utc_offset};
 use node_sql_types::types::{ColumnType, Value};
 use node_tables::column_conversion::ColumnConverter;
 
@@ -37,10 +37,10 @@ pub struct CompiledRoutine {
     pub program: StoredProgram,
 }
 
-/// Applies the UTC offset of a string for a variable or function result, which holds a local time.
-fn to_local_time(value: Value, ty: &ColumnType, context: &SessionContext) -> Value {
+/// Converts the value of a TIMESTAMP variable to the session's time zone. Other values are unchanged.
+pub fn to_local_time(value: Value, ty: &ColumnType, context: &SessionContext) -> Value {
     match (value, ty) {
-        (Value::Text(text), ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_)) => {
+        (Value::Text(text), ColumnType::Timestamp(_)) => {
             let zone = || context.session.lock().variables.zone();
             Value::Text(apply_utc_offset(text.into(), zone).into_owned())
         }
@@ -54,7 +54,11 @@ impl CompiledRoutine {
         match &self.routine.returns {
             Some(ty) => {
                 let column = ColumnDef::new(format!("{}()", self.routine.name), ty.clone());
-                convert_to_column(to_local_time(value, ty, context), &column, self.program.sql_mode, context)
+                Ok(to_local_time(
+                    convert_to_column(value, &column, self.program.sql_mode, context)?,
+                    ty,
+                    context,
+                ))
             }
             None => Ok(value),
         }
@@ -70,18 +74,10 @@ pub fn convert_for_variable(
 ) -> SqlResult<Value> {
     // For an argument, this is still the caller's mode.
     let mode = context.session.lock().variables.sql_mode();
-    let column = &program.variables[slot];
-    let keeps_instant = matches!(column.ty, ColumnType::Timestamp(_))
-        && program.is_trigger_column(slot)
-        && matches!(&value, Value::Text(text) if has_utc_offset(text));
-    if keeps_instant {
-        let zone = context.session.lock().variables.zone();
-        let utc = convert_to_column(value, column, mode, context)?;
-        return Ok(Value::Text(unambiguous_timestamp(&utc.text(), column.ty.decimals(), zone)));
-    }
-    convert_to_column(to_local_time(value, &column.ty, context), column, mode, context)
+    convert_to_column(value, &program.variables[slot], mode, context)
 }
 
+/// A TIMESTAMP becomes an instant with a UTC offset, so that it follows a later change of the time zone.
 fn convert_to_column(
     value: Value,
     column: &ColumnDef,
@@ -90,7 +86,16 @@ fn convert_to_column(
 ) -> SqlResult<Value> {
     let strict = mode.is_strict();
     let zeros = AllowedZeroDates::from_sql_mode(mode);
+    let zone = match column.ty {
+        ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_) => {
+            context.session.lock().variables.zone()
+        }
+        _ => SqlTimeZone::UTC,
+    };
     let mut warn = |level, error: SqlError| context.session.lock().add_condition(level, &error);
-    ColumnConverter { strict, row: 1, zone: SqlTimeZone::UTC, zero_dates: zeros, warn: &mut warn }
-        .convert(value, column)
+    let mut converter = ColumnConverter { strict, row: 1, zone, zero_dates: zeros, warn: &mut warn };
+    Ok(match (converter.convert(value, column)?, &column.ty) {
+        (Value::Text(utc), ColumnType::Timestamp(_)) => Value::Text(with_utc_offset(utc)),
+        (value, _) => value,
+    })
 }

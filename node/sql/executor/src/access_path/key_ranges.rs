@@ -1,8 +1,8 @@
 //! Computes the keys and key ranges that an access path reads for the values of one execution.
 
 use node_sql_types::numeric_order::decimal_parts;
-use node_sql_types::temporal::parse_datetime;
-use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::temporal::{DateTime, parse_datetime};
+use node_sql_types::time_zone::{SqlTimeZone, parse_with_offset};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 use node_store_api::keys::{ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor};
 use node_store_api::row_store::{Key, KeyRange};
@@ -106,8 +106,14 @@ fn coerce_to_column(value: &Value, ty: &ColumnType, zone: SqlTimeZone) -> Coerce
 /// Formats a datetime in the form that a column of type `ty` stores. If that form would lose precision, uses
 /// one that still sorts correctly among the column's values.
 fn canonical_datetime(text: &str, ty: &ColumnType, zone: SqlTimeZone) -> String {
-    let Some(parsed) = parse_datetime(text) else { return text.to_owned() };
-    let parsed = if matches!(ty, ColumnType::Timestamp(_)) { zone.local_to_utc(parsed) } else { parsed };
+    let parsed = match ty {
+        ColumnType::Timestamp(_) => {
+            let instant = parse_with_offset(text).map(|(utc, _)| utc);
+            instant.or_else(|| parse_datetime(text).map(|local| zone.local_to_utc(local)))
+        }
+        _ => parse_datetime(text),
+    };
+    let Some(parsed) = parsed else { return text.to_owned() };
     let midnight = parsed.hour == 0 && parsed.minute == 0 && parsed.second == 0 && parsed.micros == 0;
     match ty {
         ColumnType::Date if midnight => parsed.format_date(),
@@ -199,19 +205,26 @@ pub(crate) fn keys_and_ranges_to_read(
     let keyset = path
         .keyset_argument
         .and_then(|at| KeysetBounds::new(table, index, equal, arguments.get(usize::from(at))?, zone));
-    let span = |prefix: Vec<u8>| {
+    let mut ranges = Vec::with_capacity(prefixes.len());
+    let has_groups = path.loose.is_some() || path.reversed_parts != 0;
+    for prefix in prefixes {
         let prefix_len = prefix.len();
-        let mut range = match path.low + path.high {
-            0 => prefix_range(prefix),
-            _ => range_from_bounds(&prefix, part_at(equal), *path, &arguments[equal..])?,
+        let mut parts = match path.low + path.high {
+            0 => [Some(prefix_range(prefix)), None],
+            _ => ranges_from_bounds(&prefix, part_at(equal), *path, &arguments[equal..]),
         };
-        if let Some(keyset) = &keyset {
-            range = keyset.narrow(&range, prefix_len)?;
+        // With mixed directions, the first part that varies decides the order of the ranges.
+        if path.descending != (path.reversed_parts >> equal & 1 == 1) {
+            parts.reverse();
         }
-        let has_groups = path.loose.is_some() || path.reversed_parts != 0;
-        Some(if has_groups { KeyOrRange::Groups(range, 0) } else { KeyOrRange::Range(range) })
-    };
-    prefixes.into_iter().filter_map(span).collect()
+        let narrow = |range| match &keyset {
+            Some(keyset) => keyset.narrow(&range, prefix_len),
+            None => Some(range),
+        };
+        let span = |range| if has_groups { KeyOrRange::Groups(range, 0) } else { KeyOrRange::Range(range) };
+        ranges.extend(parts.into_iter().flatten().filter_map(narrow).map(span));
+    }
+    ranges
 }
 
 /// Returns the key parts that a search in a multi-valued index looks for, unless it has to scan the table.
@@ -271,6 +284,36 @@ pub(crate) fn push_equality_key(
         }
     }
     true
+}
+
+/// Returns the ranges between the bounds, in ascending order. There are two if the lower bound of a TIMESTAMP is in a
+/// repeated hour, whose second occurrence starts with smaller local times.
+fn ranges_from_bounds(
+    prefix: &[u8],
+    part: KeyPart<'_>,
+    path: AccessPath,
+    arguments: &[ScanConstraintValue],
+) -> [Option<KeyRange>; 2] {
+    let Some(whole) = range_from_bounds(prefix, part, path, arguments) else { return [None, None] };
+    let repetition = match (part.ty, arguments.first()) {
+        (ColumnType::Timestamp(_), Some(ScanConstraintValue::One(Value::Text(low))))
+            if path.low != 0 && part.zone.is_named() =>
+        {
+            parse_datetime(low).and_then(|low| part.zone.repetition(low))
+        }
+        _ => None,
+    };
+    let Some((change, again)) = repetition else { return [Some(whole), None] };
+    let start_at = |utc: DateTime, low| {
+        let (part, path) = (KeyPart { zone: SqlTimeZone::UTC, ..part }, AccessPath { low, high: 0, ..path });
+        let bound = ScanConstraintValue::One(Value::Text(utc.format(6)));
+        let start = range_from_bounds(prefix, part, path, &[bound])?.start;
+        whole.end.as_ref().is_none_or(|end| start < *end).then_some(start)
+    };
+    [
+        Some(KeyRange { start: whole.start.clone(), end: start_at(change, 1).or_else(|| whole.end.clone()) }),
+        start_at(again, path.low).map(|start| KeyRange { start, end: whole.end.clone() }),
+    ]
 }
 
 fn range_from_bounds(

@@ -3,6 +3,7 @@
 //! join therefore costs at most twice the optimum, whatever the planner estimated.
 
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 use node_store_api::keys::{ROW_INDEX, index_prefix, index_range, key_after};
 use node_store_api::row_store::{Key, ReadMode};
@@ -11,6 +12,7 @@ use node_tables::encoding::Cell;
 use super::hash_table::JoinHashTable;
 use super::{FIRST_BATCH_ROWS, TableScan, next_batch_size};
 use crate::access_path::{AccessPath, HashJoinKey};
+use crate::virtual_table::utc_column_source;
 
 /// Cost of restarting a scan, in scanned rows.
 const RESTART_COST: usize = 4;
@@ -116,7 +118,7 @@ impl TableScan {
         let Some(joined) = HashJoinKey::from_plan_label(label) else {
             return Ok(HashTableState::Unavailable);
         };
-        let mut gathered = JoinHashTable::new(table, joined);
+        let mut gathered = JoinHashTable::new(table, joined, path, self.zone);
         let mut slot = module.slot.lock();
         let txn =
             slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table was read outside a transaction"))?;
@@ -157,18 +159,20 @@ impl TableScan {
 
     /// Starts a probe of the hash table with the scan's arguments.
     pub(crate) fn probe_hash_table(&mut self, argument: &dyn Fn(usize) -> Value) {
-        let TableScan { module, adaptive_hash_join: repeated, zone, .. } = self;
+        let TableScan { module, adaptive_hash_join: repeated, .. } = self;
         if let Some(HashTableState::Built(gathered)) =
             repeated.as_mut().map(|repeated| &mut repeated.hash_table)
         {
-            gathered.probe(&module.table, *zone, argument);
+            gathered.probe(&module.table, argument);
         }
     }
 
     /// Returns a cell of the current row while the scan is probing the hash table.
     pub(super) fn hash_table_cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
+        let (source, zone) = utc_column_source(&self.module.table, column)
+            .map_or((column, self.zone), |source| (source, SqlTimeZone::UTC));
         let Some(gathered) = self.hash_table_mut() else { return Ok(Cell::Null) };
-        if gathered.cell(column).is_none() {
+        if gathered.cell(source).is_none() {
             // The hash table lacks this column, so fetch the full row. SQLite sometimes reads columns that it
             // did not report as used, especially the row key.
             let tail = gathered.key().to_vec();
@@ -177,15 +181,14 @@ impl TableScan {
             (self.at, self.is_located) = (0, false);
             return self.stored_cell(column);
         }
-        let zone = self.zone;
         let TableScan { adaptive_hash_join: repeated, module, in_zone, .. } = self;
         let Some(HashTableState::Built(gathered)) = repeated.as_ref().map(|repeated| &repeated.hash_table)
         else {
             return Ok(Cell::Null);
         };
         Ok(super::cell_in_time_zone(
-            gathered.cell(column).unwrap_or(Cell::Null),
-            &module.table.columns[column].ty,
+            gathered.cell(source).unwrap_or(Cell::Null),
+            &module.table.columns[source].ty,
             zone,
             in_zone,
         ))

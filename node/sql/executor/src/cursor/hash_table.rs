@@ -6,13 +6,14 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 use foldhash::fast::RandomState;
 use node_locks::memory_budget::MemoryReservation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::parse_datetime;
 use node_sql_types::time_zone::SqlTimeZone;
-use node_sql_types::types::Value;
+use node_sql_types::types::{ColumnType, Value};
 use node_store_api::keys::KEY_PREFIX_LEN;
 use node_tables::definition::TableDef;
 use node_tables::encoding::{Cell, ColumnOffsets, cell_at, cell_bytes, push_key, push_values};
 
-use crate::access_path::{HashJoinKey, push_equality_key};
+use crate::access_path::{AccessPath, HashJoinKey, push_equality_key};
 
 /// Maximum size of a hash table, regardless of available memory.
 const BYTES_MAX: usize = 1 << 30;
@@ -42,6 +43,8 @@ impl Hasher for IdentityHasher {
 /// The rows of a table, hashed by their join key.
 pub(super) struct JoinHashTable {
     join_key: HashJoinKey,
+    path: AccessPath,
+    zone: SqlTimeZone,
     /// For each table column, its position among the stored columns.
     column_slots: Vec<u32>,
     stored_columns: usize,
@@ -57,7 +60,7 @@ pub(super) struct JoinHashTable {
 }
 
 impl JoinHashTable {
-    pub(super) fn new(table: &TableDef, join_key: HashJoinKey) -> Self {
+    pub(super) fn new(table: &TableDef, join_key: HashJoinKey, path: AccessPath, zone: SqlTimeZone) -> Self {
         let mut stored_columns = 0;
         let place = |column| {
             let place = if join_key.uses_column(column) { stored_columns } else { NOT_STORED };
@@ -67,6 +70,8 @@ impl JoinHashTable {
         let places = (0..table.columns.len()).map(place).collect();
         Self {
             join_key,
+            path,
+            zone,
             column_slots: places,
             stored_columns: stored_columns as usize,
             rows: Vec::new(),
@@ -89,7 +94,7 @@ impl JoinHashTable {
         let damaged = || SqlError::internal("a stored row is corrupt");
         self.probe_key.clear();
         self.located.reset(table.columns.len());
-        for &(column, _) in &self.join_key.key_columns {
+        for &(column, place) in &self.join_key.key_columns {
             let value = match self.located.find(&table.columns, row, column)? {
                 0 => before[column].clone(),
                 offset => cell_at(row, offset).ok_or_else(damaged)?.to_value(),
@@ -98,7 +103,18 @@ impl JoinHashTable {
                 // NULL never matches in a join.
                 return Ok(());
             }
-            push_key(&value, &table.columns[column].ty, None, &mut self.probe_key);
+            let ty = &table.columns[column].ty;
+            // A local time in a repeated hour equals both instants, although an index finds only the first.
+            let is_local = place >= usize::from(self.path.equal) && !self.path.is_utc(place);
+            let value = match ty {
+                ColumnType::Timestamp(fsp) if is_local && self.zone.is_named() => {
+                    let first = parse_datetime(&value.text())
+                        .map(|utc| self.zone.local_to_utc(self.zone.utc_to_local(utc)));
+                    first.map_or(value, |first| Value::Text(first.format(*fsp)))
+                }
+                _ => value,
+            };
+            push_key(&value, ty, None, &mut self.probe_key);
         }
         let start = self.rows.len();
         let here = u32::try_from(start).unwrap_or(END_OF_CHAIN);
@@ -149,11 +165,12 @@ impl JoinHashTable {
     }
 
     /// Moves the hash table's cursor to the first row that matches the scan's arguments.
-    pub(super) fn probe(&mut self, table: &TableDef, zone: SqlTimeZone, argument: &dyn Fn(usize) -> Value) {
+    pub(super) fn probe(&mut self, table: &TableDef, argument: &dyn Fn(usize) -> Value) {
         self.probe_key.clear();
         self.at = END_OF_CHAIN;
         for &(column, place) in &self.join_key.key_columns {
             let ty = &table.columns[column].ty;
+            let zone = if self.path.is_utc(place) { SqlTimeZone::UTC } else { self.zone };
             if !push_equality_key(&argument(place), (ty, zone), false, &mut self.probe_key) {
                 return;
             }

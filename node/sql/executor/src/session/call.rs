@@ -194,7 +194,7 @@ impl Session {
     ) -> SqlResult<()> {
         let outer_database = program.database.clone();
         let mut runner = ProcedureRunner { session: self, sink, outer_database, called: Vec::new() };
-        interpreter::run(program, &mut Vec::new(), &mut runner).map(drop)
+        interpreter::run(program, &mut Vec::new(), &mut runner)
     }
 
     /// Assigns values of the given types to user variables. Other targets are ignored.

@@ -214,7 +214,10 @@ impl Binder<'_> {
         if op != BinaryOp::NullSafeEqual && (self.can_fold_to_null(left) || self.can_fold_to_null(right)) {
             return Ok(TypedExpr::null(ColumnType::BIGINT));
         }
-        let (l, r) = self.coerce_for_comparison(left, right)?;
+        let (l, r) = match self.utc_join_keys(left, right).filter(|_| op == BinaryOp::Equal) {
+            Some(keys) => keys,
+            None => self.coerce_for_comparison(left, right)?,
+        };
         let sign = if op == BinaryOp::NullSafeEqual { "IS" } else { operator_symbol(op) };
         let mut test = TypedExpr::new(sql!("({} {} {})", l, sign, r), ColumnType::BIGINT);
         test.nullable = op != BinaryOp::NullSafeEqual && (left.nullable || right.nullable);

@@ -55,7 +55,7 @@ pub(crate) enum TypedExprKind {
     NumberWithInteger { number: Sql, integer: Sql },
     /// A DATETIME that may stem from a DATE, as in COALESCE. In `original`, a DATE has no time of day.
     WidenedDate { value: Sql, original: Sql },
-    /// A TIMESTAMP from the row of a trigger or an upsert. It has a UTC offset if its local time is ambiguous.
+    /// A TIMESTAMP from the row of a trigger or an upsert. It may have a UTC offset.
     RowTimestamp(Sql),
     /// A TIME that a client has sent where a date is expected. `datetime` has the zero date.
     TimeWithoutDate { datetime: Sql, time: Sql },

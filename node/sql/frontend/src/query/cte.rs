@@ -48,7 +48,8 @@ impl Binder<'_> {
             let tables = std::mem::replace(&mut self.output.tables, outer_tables);
             self.scopes = scopes;
             let columns = apply_column_names(selected.columns, &cte.columns)?;
-            let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
+            let utc_names = selected.utc_columns.iter().map(|column| sql!("u{}", column.ordinal));
+            let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)).chain(utc_names), ",");
             let level = if recursive { ",level" } else { "" };
             // Materialize a CTE that assigns variables or calls RAND() or UUID(), so that all references
             // share one evaluation.
@@ -65,6 +66,7 @@ impl Binder<'_> {
                 sql: alias,
                 columns,
                 dependencies: depends,
+                utc_columns: selected.utc_columns,
                 tables,
                 reference_count: 0,
             });
@@ -136,6 +138,7 @@ impl Binder<'_> {
             sql,
             columns: columns.clone(),
             dependencies: depends,
+            utc_columns: Vec::new(),
             tables: Vec::new(),
             reference_count: 0,
         });

@@ -78,7 +78,7 @@ impl Binder<'_> {
                 self.scopes = scopes;
                 let metas = apply_column_names(selected.columns, columns)?;
                 let name = self.new_alias("t");
-                let table = ScopeTable::derived(alias, &name, &metas);
+                let table = ScopeTable::derived(alias, &name, &metas).with_utc_columns(&selected.utc_columns);
                 let (depends, defined_names) = (selected.column_dependencies, selected.merged);
                 self.add_table(ScopeTable {
                     dependencies: depends,
@@ -209,8 +209,9 @@ impl Binder<'_> {
             named.reference_count += 1;
             named.tables.iter().for_each(|table| self.output.add_table(table.clone()));
             let sql = named.sql.clone();
-            let (table, depends) =
-                (ScopeTable::derived(visible_name, &sql_name, &named.columns), named.dependencies.clone());
+            let table = ScopeTable::derived(visible_name, &sql_name, &named.columns)
+                .with_utc_columns(&named.utc_columns);
+            let depends = named.dependencies.clone();
             self.add_table(ScopeTable { cte_name: Some(sql.clone()), dependencies: depends, ..table })?;
             return Ok(sql!("{} AS {}", sql, sql_name));
         }
@@ -437,7 +438,7 @@ impl Binder<'_> {
             source,
             dependencies: selected.column_dependencies,
             uses_declared_names: selected.merged,
-            ..ScopeTable::derived(visible_name, sql_name, &metas)
+            ..ScopeTable::derived(visible_name, sql_name, &metas).with_utc_columns(&selected.utc_columns)
         };
         // Views in `sys` report their declared column types, even for a column that is always NULL because
         // Borealis does not collect that metric.
@@ -502,6 +503,8 @@ impl Binder<'_> {
             table.is_optional = true;
             table.columns.iter_mut().for_each(|c| c.nullable = true);
         }
+        let is_join = |table: &TableRef| matches!(table, TableRef::Join { .. });
+        self.scope_mut().has_nested_join |= is_join(right) || kind == JoinKind::Right && is_join(left);
         self.scope_mut().clause = Clause::On;
         let names = match condition {
             JoinCondition::Using(names) => names.clone(),
@@ -527,8 +530,6 @@ impl Binder<'_> {
                 Sql::text(" ON 1")
             }
         };
-        let is_join = |table: &TableRef| matches!(table, TableRef::Join { .. });
-        self.scope_mut().has_nested_join |= is_join(right) || kind == JoinKind::Right && is_join(left);
         let group = |table: &TableRef, sql: Sql| {
             if is_join(table) { sql!("({})", sql) } else { sql }
         };

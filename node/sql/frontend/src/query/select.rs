@@ -21,6 +21,7 @@ use crate::binder::{Binder, ViewBaseTableMapping};
 use crate::clause::Clause;
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
 use crate::expression::returns_at_most_one_row;
+use crate::expression::timestamps::SelectedUtcColumn;
 use crate::expression::type_rules::as_query_column;
 use crate::expression::typed_expr::TypedExpr;
 use crate::expression::volatility::VolatileCalls;
@@ -48,6 +49,7 @@ pub(crate) struct BoundQuery {
     pub(crate) merged: bool,
     pub(crate) column_dependencies: ColumnDependencies,
     pub(crate) base_mapping: Option<ViewBaseTableMapping>,
+    pub(crate) utc_columns: Vec<SelectedUtcColumn>,
     /// For a recursive member: whether it reads the rows of the previous iteration.
     pub(crate) reads_recursive_cte: bool,
 }
@@ -59,6 +61,8 @@ pub(crate) struct SelectOptions {
     pub(crate) unrounded: bool,
     /// The rows are inserted, so return the TIMESTAMP columns of tables with an offset if they could be ambiguous.
     pub(crate) inserted: bool,
+    /// If the query is merged, also select the UTC values of the TIMESTAMP columns that could be ambiguous.
+    pub(crate) expose_utc: bool,
     /// Also select the row keys of the base tables, for DML through a view.
     pub(crate) expose_bases: bool,
     /// Ignore the WHERE clause.
@@ -154,8 +158,20 @@ impl Binder<'_> {
     /// Binds the subquery of IN, ANY or ALL. Its quotients keep all their digits, like those of the other operand,
     /// unless MySQL stores them in a temporary table.
     pub(crate) fn bind_compared_subquery(&mut self, query: &Query) -> SqlResult<BoundQuery> {
+        self.bind_semijoin_subquery(query, false)
+    }
+
+    /// Like [`Self::bind_compared_subquery`], with [`SelectOptions::expose_utc`].
+    pub(crate) fn bind_semijoin_subquery(
+        &mut self,
+        query: &Query,
+        expose_utc: bool,
+    ) -> SqlResult<BoundQuery> {
         let unrounded = matches!(&query.body, QueryBody::Select(select) if select.group_by.is_empty());
-        self.bind_subquery_with_options(query, SelectOptions { unrounded, ..SelectOptions::default() })
+        self.bind_subquery_with_options(
+            query,
+            SelectOptions { unrounded, expose_utc: expose_utc && unrounded, ..SelectOptions::default() },
+        )
     }
 
     /// Binds a subquery of an expression.
@@ -197,7 +213,10 @@ impl Binder<'_> {
     ) -> SqlResult<BoundQuery> {
         let dependencies = as_simple_select(&query.body).is_some_and(|select| !select.rollup);
         let (uses, calls) = (self.assignments.uses, self.volatility.calls);
-        let selected = self.bind_subquery_with_options(query, SelectOptions { dependencies, ..options })?;
+        let selected = self.bind_subquery_with_options(
+            query,
+            SelectOptions { dependencies, expose_utc: dependencies && !options.materialized, ..options },
+        )?;
         // The outer query's user variable assignments must see the rows in the order of this query's ORDER
         // BY.
         let ordered = !self.assignments.names.is_empty() && has_order_by(query) && !options.expose_bases;
@@ -419,6 +438,11 @@ impl Binder<'_> {
         }
         let base_mapping = (options.expose_bases && clauses.is_plain_scan)
             .then(|| self.map_view_to_base_tables(&items, &mut list));
+        let utc_columns =
+            match options.expose_utc && merged && !items.iter().any(BoundSelectItem::has_window_function) {
+                true => self.select_utc_columns(&items, &mut list),
+                false => Vec::new(),
+            };
         let level = context.recursion.map(|recursion| self.next_level(recursion.cte_name));
         let reads_recursive_cte = matches!(level, Some(Some(_)));
         // A SELECT in a recursive CTE that does not read the CTE is not recursive, so its iteration counter
@@ -435,6 +459,7 @@ impl Binder<'_> {
             merged,
             column_dependencies,
             base_mapping,
+            utc_columns,
             reads_recursive_cte,
             ..BoundQuery::new(sql, columns)
         })

@@ -233,12 +233,13 @@ impl Binder<'_> {
                 row_elements(value).iter().map(|item| self.bind_expr(item)).collect::<SqlResult<Vec<_>>>()?
             }
         };
-        let selected = self.bind_compared_subquery(query)?;
+        let selected = self.bind_semijoin_subquery(query, !not && self.scope().clause.selects_rows())?;
         if selected.columns.len() != values.len() {
             return Err(SqlError::operand_columns(values.len()));
         }
         let alias = self.new_alias("s");
-        let (mut left, mut right, mut is_unconverted) = (Vec::new(), Vec::new(), true);
+        let (mut left, mut right, mut is_unconverted) =
+            (Vec::new(), Vec::new(), selected.utc_columns.is_empty());
         for (n, (value, column)) in values.iter().zip(&selected.columns).enumerate() {
             let is_column = !column.org_name.is_empty();
             let mut other = TypedExpr::derived_column(&alias, n, column);
@@ -255,7 +256,9 @@ impl Binder<'_> {
                 other = TypedExpr::new(number, ColumnType::DOUBLE);
             }
             let own = other.sql();
-            let (mut l, r) = match one.separate_json_keys(&other) {
+            let utc = selected.utc_columns.iter().find(|utc| utc.ordinal == n && value.ty == other.ty);
+            let utc_keys = utc.and_then(|utc| self.merged_utc_column(value)?.join_with(utc.in_query(&alias)));
+            let (mut l, r) = match utc_keys.or_else(|| one.separate_json_keys(&other)) {
                 Some(keys) => keys,
                 None => self.coerce_for_comparison(&one, &other)?,
             };

@@ -56,7 +56,7 @@ impl Binder<'_> {
     ) -> SqlResult<Sql> {
         let order_by = context.query.map(|q| q.order_by.as_slice()).unwrap_or_default();
         let grouped = grouped || self.has_aggregates();
-        let order = self.bind_order_by(order_by, items, by_position)?;
+        let order = self.bind_order_by(order_by, items, by_position, select.distinct)?;
         if !grouped && self.has_aggregates() {
             let position = order_by.iter().position(|item| has_aggregate(&item.expr)).unwrap_or(0);
             return Err(order_by_aggregate_error(
@@ -169,10 +169,12 @@ impl Binder<'_> {
         Ok(Sql::join(terms, ","))
     }
 
-    /// Sorts a TIMESTAMP column by its instants. Groups, and windows over a join, compare local times, as in MySQL.
+    /// Sorts a TIMESTAMP column by its instants. Groups, GROUP_CONCAT and windows over a join compare local times, as in MySQL.
     fn utc_order_term(&self, value: &TypedExpr, item: &OrderItem) -> Option<Sql> {
         let is_joined_window = self.scope().window_clause.is_some() && self.scope().tables.len() > 1;
-        let utc = self.utc_column(value).filter(|_| !self.has_aggregates() && !is_joined_window)?;
+        let utc = self
+            .utc_sort_key(value)
+            .filter(|_| !self.has_aggregates() && !self.mode().in_aggregate && !is_joined_window)?;
         Some(sql!("{}{}", utc, direction(item)))
     }
 
@@ -193,6 +195,7 @@ impl Binder<'_> {
         order_by: &[OrderItem],
         items: &[BoundSelectItem],
         by_position: bool,
+        is_distinct: bool,
     ) -> SqlResult<Sql> {
         let mut terms = Vec::new();
         for (n, item) in order_by.iter().enumerate() {
@@ -205,7 +208,7 @@ impl Binder<'_> {
             if value.is_literal() {
                 continue;
             }
-            if let Some(term) = self.utc_order_term(&value, item) {
+            if let Some(term) = self.utc_order_term(&value, item).filter(|_| !is_distinct) {
                 terms.push(term);
                 continue;
             }
