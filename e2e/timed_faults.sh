@@ -150,15 +150,26 @@ former_writer() {
 
 # The node is only partitioned, so the old process keeps running beside its replacement.
 instance_leaves_a_partitioned_node() {
-  local machine storage began=$SECONDS run code=0
-  machine=$(node_of orders-0) storage=$(storage_pods)
-  has_moved() { [ "$(node_of orders-0)" != "$machine" ] && writes_on orders-0; }
+  local pod machine storage began=$SECONDS run code=0
+  pod=$(instance_away_from_the_operator) || return 1
+  machine=$(node_of "$pod") storage=$(storage_pods)
+  has_moved() { [ "$(node_of "$pod")" != "$machine" ] && writes_on "$pod"; }
   "$here/cluster/cluster.sh" cut "${machine#bnode}"
-  wait_until 120 "orders-0 writes on another node" has_moved && has_event "NodeLost deleting pod orders-0" || code=1
-  began=$((SECONDS - began)) run=$(epoch_of orders-0)
+  wait_until 120 "$pod writes on another node" has_moved && has_event "NodeLost deleting pod $pod" || code=1
+  began=$((SECONDS - began)) run=$(epoch_of "$pod")
   "$here/cluster/cluster.sh" heal "${machine#bnode}"
-  becomes_ready orders && [ $code = 0 ] && [ "$(storage_pods)" = "$storage" ] && writes_on orders-0 \
-    && [ "$(epoch_of orders-0)" = "$run" ] && echo "moved after $began s, and kept its $run"
+  becomes_ready orders && [ $code = 0 ] && [ "$(storage_pods)" = "$storage" ] && writes_on "$pod" \
+    && [ "$(epoch_of "$pod")" = "$run" ] && echo "moved after $began s, and kept its $run"
+}
+# An operator pod that is cut off from the API server rightly logs errors.
+instance_away_from_the_operator() {
+  local pod nodes
+  nodes=$(kubectl -n "$system" get pods -l app.kubernetes.io/name=borealis-operator -o jsonpath='{.items[*].spec.nodeName}')
+  for pod in orders-{0..2}; do
+    grep -qw "$(node_of "$pod")" <<<"$nodes" || { echo "$pod" && return; }
+  done
+  echo "every instance shares its node with an operator pod" >&2
+  return 1
 }
 storage_pods() { k get pods -l app.kubernetes.io/instance=orders,app.kubernetes.io/component=storage -o jsonpath='{.items[*].metadata.uid}'; }
 epoch_of() { k get --raw "/api/v1/namespaces/$namespace/pods/$1:8080/proxy/v1/status" | grep -oE '"epoch":[0-9]+' | head -n 1; }
