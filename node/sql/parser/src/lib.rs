@@ -38,7 +38,7 @@ pub use parser::ddl::table_option_order;
 pub use parser::hints::{statement_time_limit, variable_hints};
 pub use parser::partitions::{assign_subpartitions, numbered_partitions};
 pub use parser::program::parse_program;
-pub use parser::replica_text::{rewrite_for_replica, without_overrides};
+pub use parser::replica_text::{rewrite_for_replica, without_overrides, without_rename};
 pub use parser::{ParsedStatement, parse, parse_statement};
 
 /// Returns the names of the columns that an expression references.

@@ -13,10 +13,9 @@ use node_sql_catalog::plan::Ddl;
 use node_sql_catalog::replication::SourceRecord;
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::variables::SessionVariables;
-use node_sql_parser::StatementFacts;
 use node_sql_parser::ast::AlterAction;
+use node_sql_parser::{StatementFacts, without_rename};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::quote_string;
 use node_sql_types::schema::TableName;
 use node_store_api::keys::{ROW_INDEX, index_range, key_after};
 use node_store_api::row_store::{LockWait, ReadMode, StoreTxn, TxnOptions};
@@ -128,15 +127,11 @@ impl LoggedDdl {
         }
         let mut event = self.event_without_text(change, &engine.context.session.lock())?;
         // The foreign keys have been validated. With the checks, MySQL refuses to copy a table and change their columns.
-        let mut child_reloads = Vec::new();
+        let mut rename = None;
         if let Some(DefinitionChange { old: Some(old), new }) = change {
-            let children = engine.schema_view().referencing_foreign_keys(old)?;
-            event.checks_foreign_keys &= old.foreign_keys.is_empty() && children.is_empty();
-            if self.targets.len() > 1 && self.actions().len() > 1 {
-                let tables =
-                    children.iter().map(|child| if child.table.id == old.id { new } else { &child.table });
-                child_reloads.extend(tables.map(|child| reload_event(&event, child)));
-            }
+            let is_parent = !engine.schema_view().referencing_foreign_keys(old)?.is_empty();
+            rename = self.separate_rename(old, new, is_parent);
+            event.checks_foreign_keys &= old.foreign_keys.is_empty() && !is_parent && rename.is_none();
         }
         // A transaction that has used an old definition must precede this statement in the log, so the statement
         // may commit only if it has seen all of them.
@@ -169,19 +164,32 @@ impl LoggedDdl {
                 for text in change.iter().flat_map(|it| drop_superseded_indexes(it, self.actions())) {
                     events.push(with_utf8_text(event.clone(), text));
                 }
-                for text in texts {
+                for mut text in texts {
+                    if rename.is_some() {
+                        text = without_rename(&text, session.variables.sql_mode())?;
+                    }
                     events.push(with_client_text(event.clone(), text, &session.variables)?);
                 }
+                events.extend(rename.map(|text| with_utf8_text(event, text)));
             }
         }
         drop(session);
-        events.extend(child_reloads);
         events.iter().try_for_each(|event| txn.log(origin, &Change::Statement(event)))?;
         replaced.map_or(Ok(()), |table| log_all_rows(txn, engine, table))
     }
 
     fn actions(&self) -> &[AlterAction] {
         if let Ddl::Alter { actions, .. } = &self.ddl { actions } else { &[] }
+    }
+
+    /// Returns the RENAME TABLE that a replica must run on its own. After one ALTER TABLE has rebuilt and renamed a parent
+    /// table, MySQL 8.0 still looks for it under the old name, so it refuses child rows and skips cascades.
+    fn separate_rename(&self, old: &TableDef, new: &TableDef, is_parent: bool) -> Option<String> {
+        let (from, to) = (qualified_name(&old.database, &old.name), qualified_name(&new.database, &new.name));
+        // A new foreign key may refer to the table itself.
+        let may_be_parent = is_parent || self.facts.declares_foreign_key;
+        (may_be_parent && from != to && self.actions().len() > 1)
+            .then(|| format!("RENAME TABLE {from} TO {to}"))
     }
 
     /// Refuses a source's ALTER TABLE that may have had another result there. A Borealis source is not affected,
@@ -242,14 +250,6 @@ fn check_not_repeating_source(txn: &mut dyn StoreTxn) -> SqlResult<()> {
         )),
         false => Ok(()),
     }
-}
-
-/// Returns a statement that only makes InnoDB load a table again. After one ALTER TABLE has rebuilt and renamed a parent
-/// table, MySQL 8.0 still looks for it under the old name, so it refuses child rows and skips cascades.
-fn reload_event(event: &QueryEvent, table: &TableDef) -> QueryEvent {
-    let name = qualified_name(&table.database, &table.name);
-    let text = format!("ALTER TABLE {name} COMMENT {}", quote_string(&table.comment));
-    with_utf8_text(for_stored_definition(event.clone(), &table.database), text)
 }
 
 fn log_all_rows(txn: &mut dyn StoreTxn, engine: &QueryEngine, table: &TableDef) -> SqlResult<()> {

@@ -142,10 +142,13 @@ impl Parser<'_> {
             let old_name = old_name.unwrap_or_else(|| spec.column.name.clone());
             return Ok(AlterItem::Modify(old_name, spec, self.parse_column_position()?));
         }
+        let first = self.at;
         if self.skip_word("RENAME") {
             let Some(object_kind) = self.skip_any_keyword(&["COLUMN", "INDEX", "KEY"]) else {
                 self.skip_any_keyword(&["TO", "AS"]);
-                return Ok(AlterItem::Rename(self.parse_qualified_name()?));
+                let name = self.parse_qualified_name()?;
+                self.rewrite_from(first, Rewrite::Rename);
+                return Ok(AlterItem::Rename(name));
             };
             let (old_name, new_name) =
                 (self.parse_identifier()?, self.parse_after_keyword("TO", Self::parse_identifier)?);

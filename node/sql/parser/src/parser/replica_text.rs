@@ -22,6 +22,8 @@ pub(super) enum Rewrite {
     Override(&'static str),
     /// An event's schedule, whose expressions may read variables that a replica lacks.
     Schedule,
+    /// The clause that renames a table, which only [`without_rename`] replaces.
+    Rename,
     /// Syntax that MySQL rejects and that has no equivalent there.
     Refuse(&'static str),
 }
@@ -51,11 +53,25 @@ impl Parser<'_> {
 
 /// Returns a statement that does on MySQL what `text` does here. `schedule` is the evaluated schedule of an event.
 pub fn rewrite_for_replica(text: &str, mode: SqlMode, schedule: &str) -> SqlResult<String> {
+    apply_rewrites(text, mode, schedule, |rewrite| !matches!(rewrite, Rewrite::Rename))
+}
+
+/// Returns an ALTER TABLE that makes the same changes but keeps the table's name.
+pub fn without_rename(text: &str, mode: SqlMode) -> SqlResult<String> {
+    apply_rewrites(text, mode, "", |rewrite| matches!(rewrite, Rewrite::Rename))
+}
+
+fn apply_rewrites(
+    text: &str,
+    mode: SqlMode,
+    schedule: &str,
+    is_wanted: fn(Rewrite) -> bool,
+) -> SqlResult<String> {
     let tokens = tokenize(text, mode)?;
     let mut parser = Parser::new(text, mode, &tokens);
     parser.parse_any_statement()?;
     let (mut rewritten, mut copied) = (String::with_capacity(text.len()), 0);
-    for (range, rewrite) in parser.rewrites {
+    for (range, rewrite) in parser.rewrites.into_iter().filter(|(_, rewrite)| is_wanted(*rewrite)) {
         let marked;
         let mut replacement = match rewrite {
             Rewrite::Replace(replacement) => replacement,
@@ -64,6 +80,7 @@ pub fn rewrite_for_replica(text: &str, mode: SqlMode, schedule: &str) -> SqlResu
                 &marked
             }
             Rewrite::Schedule => schedule,
+            Rewrite::Rename => "LOCK=DEFAULT",
             Rewrite::Refuse(what) => {
                 return Err(SqlError::unsupported(format!("{what} while the binary log is on")));
             }
@@ -151,6 +168,16 @@ mod tests {
         ] {
             assert_eq!(rewrite_for_replica(written, SqlMode::default(), "AT 'then'").unwrap(), logged);
         }
+    }
+
+    #[test]
+    fn only_the_rename_of_the_table_is_removed() {
+        let mode = SqlMode::default();
+        let written = "ALTER TABLE t RENAME AS d.`u`, RENAME COLUMN a TO b, ROW_FORMAT=COMPACT";
+        assert_eq!(
+            without_rename(&rewrite_for_replica(written, mode, "").unwrap(), mode).unwrap(),
+            "ALTER TABLE t LOCK=DEFAULT, RENAME COLUMN a TO b, ROW_FORMAT=COMPACT ROW_FORMAT=DYNAMIC /* for MySQL replicas */"
+        );
     }
 
     #[test]
