@@ -327,7 +327,7 @@ impl DmlExecutor<'_> {
             return Ok(value);
         }
         if state.reserved == 0 {
-            self.reserve_for_remaining_rows(table, column, state)?;
+            self.reserve_for_remaining_rows(table, column, state.row_number, state)?;
         }
         // As in MySQL, once the counter reaches the maximum of the column's type, that value is generated
         // repeatedly, except for BIGINT UNSIGNED.
@@ -351,6 +351,7 @@ impl DmlExecutor<'_> {
         &self,
         table: &TableDef,
         column: &ColumnDef,
+        row_number: usize,
         state: &mut InsertState,
     ) -> SqlResult<()> {
         if let Some(next) = table.auto_increment {
@@ -367,10 +368,10 @@ impl DmlExecutor<'_> {
             self.store
                 .advance_auto_increment(table.id, last.saturating_add(if is_small { 1 } else { skipped }));
         }
-        let count = state.next_reservation_size();
+        let count = state.next_reservation_size(row_number);
         let at_least = state.explicit;
         let mut last_used = || writer.largest_auto_increment(ordinal).map(|largest| largest.max(at_least));
-        let is_only_row = count == 1 && state.row_number == 1;
+        let is_only_row = count == 1 && row_number == 1;
         (state.next, state.step) = self.reserve_auto_increment(table, count, is_only_row, &mut last_used)?;
         state.reserved = count;
         Ok(())
@@ -386,9 +387,7 @@ impl DmlExecutor<'_> {
             && let Some(position) = table.auto_increment_column()
             && !insert.columns.contains(&position)
         {
-            state.row_number = 1;
-            self.reserve_for_remaining_rows(table, &table.columns[position], state)?;
-            state.row_number = 0;
+            self.reserve_for_remaining_rows(table, &table.columns[position], 1, state)?;
         }
         Ok(())
     }
@@ -675,10 +674,10 @@ impl InsertState {
     /// Returns how many AUTO_INCREMENT values to reserve. If the statement's row count is known, this is that
     /// count minus the rows processed since the first reservation. Otherwise each reservation is twice as
     /// large as the previous one. Unused values are lost, as in MySQL.
-    fn next_reservation_size(&mut self) -> u64 {
+    fn next_reservation_size(&mut self, row_number: usize) -> u64 {
         let doubled = (self.last_reservation * 2).clamp(1, RESERVED_MAX);
-        let first = *self.first_reserving.get_or_insert(self.row_number);
-        self.last_reservation = self.rows.map_or(doubled, |rows| (rows - (self.row_number - first)) as u64);
+        let first = *self.first_reserving.get_or_insert(row_number);
+        self.last_reservation = self.rows.map_or(doubled, |rows| (rows - (row_number - first)) as u64);
         self.last_reservation
     }
 }
