@@ -104,7 +104,7 @@ fn restored_cluster_applies_only_what_it_lacks_by_position() {
 }
 
 #[test]
-fn transactions_of_an_abandoned_restore_return_once() {
+fn transactions_of_an_abandoned_restore_are_applied_only_without_the_log() {
     let pair = FallbackPair::up(ANONYMOUS, ANONYMOUS);
     pair.insert(1, "1");
     pair.cluster.playground(&["snapshot", "first"]);
@@ -113,7 +113,15 @@ fn transactions_of_an_abandoned_restore_return_once() {
     pair.insert(2, "1,2");
     pair.cluster.playground(&["restore", "first"]);
     pair.let_fallback_follow();
-    wait_for_rows(&mut pair.replay_on(&pair.cluster), "1,2");
+    let mut session = pair.replay_on(&pair.cluster);
+    wait_for_status(&mut session, "Last_SQL_Errno", "13117");
+    assert_eq!(result(&mut session, ROWS), "1");
+    pair.restart_with("  backtrackWindow: 1h\n");
+    let mut session = pair.cluster.connect("cluster");
+    run(&mut session, "START REPLICA");
+    wait_for_rows(&mut session, "1,2");
+    pair.restart_with(ANONYMOUS);
+    pair.let_fallback_follow();
     pair.insert(3, "1,2,3");
 }
 

@@ -27,6 +27,8 @@ pub struct Arrival {
     pub follows_origin: bool,
     /// Whether this cluster gives GTIDs to its own transactions.
     pub expects_gtids: bool,
+    /// Whether this cluster's log is on, so that its replicas would get the transaction.
+    pub is_logged: bool,
 }
 
 /// Who has made a transaction.
@@ -38,7 +40,7 @@ pub enum Provenance {
     Own,
     /// A former identity, before the volume was copied.
     Inherited,
-    /// A former identity after the volume was copied, or an abandoned copy of it. The volume lacks its changes.
+    /// A former identity after the volume was copied. The volume lacks its changes.
     Diverged,
 }
 
@@ -116,14 +118,7 @@ impl Lineage {
         }
         let server_id = arrival.identity.server_id;
         let Some(until) = self.last_use_of_server_id(arrival) else {
-            return match self.may_be_forgotten(arrival) {
-                true => Err(undecidable(
-                    "which a Borealis cluster made before this one's binary log began (release 0.4.0 and earlier did \
-                     not record every cluster from which one was restored)",
-                )),
-                false if self.may_be_abandoned(arrival) => Ok(Provenance::Diverged),
-                false => Ok(Provenance::Foreign),
-            };
+            return self.check_unknown_origin(arrival).map(|()| Provenance::Foreign);
         };
         // A clone copies the parameter `server_id`, and its source may still use it.
         let is_shared = self.ancestors.iter().any(|it| it.server_ids.contains(&server_id));
@@ -135,30 +130,40 @@ impl Lineage {
         )))
     }
 
-    /// Returns whether a transaction may be from an identity of which an earlier release has kept no record.
-    fn may_be_forgotten(&self, arrival: &Arrival) -> bool {
+    /// Fails if a transaction from before a restore may be from an identity of which the volume has no record.
+    fn check_unknown_origin(&self, arrival: &Arrival) -> SqlResult<()> {
         let Arrival { identity: SourceIdentity { server_id, gtid }, mark, sender, .. } = *arrival;
         let is_from_borealis = match gtid {
             Some((source, _)) => is_volume_uuid(source),
             None => is_default_server_id(server_id) && u64::from(server_id) != sender.1,
         };
-        let is_older =
-            |it: &Ancestor| it.source == SourceId::default() && mark.seconds() < it.replaced.into();
         // The log of a known ancestor has told what the volume lacks.
-        is_from_borealis
-            && self.ancestors.iter().any(is_older)
-            && self.ancestors.iter().all(|it| it.source != sender.0)
-    }
-
-    /// Returns whether an anonymous transaction may be from a sibling: an earlier copy of the same data, which this volume
-    /// has replaced. Nothing of that identity is in the copied data, and no running server has its ID.
-    fn may_be_abandoned(&self, arrival: &Arrival) -> bool {
-        let Arrival { identity: SourceIdentity { server_id, gtid }, mark, sender, .. } = *arrival;
-        gtid.is_none()
-            && is_default_server_id(server_id)
-            && u64::from(server_id) != sender.1
-            && self.ancestors.iter().all(|it| it.source != sender.0)
+        if !is_from_borealis || self.ancestors.iter().any(|it| it.source == sender.0) {
+            return Ok(());
+        }
+        let may_be_forgotten =
+            |it: &Ancestor| it.source == SourceId::default() && mark.seconds() < it.replaced.into();
+        if self.ancestors.iter().any(may_be_forgotten) {
+            return Err(undecidable(
+                "which a Borealis cluster made before this one's binary log began (release 0.4.0 and earlier did not \
+                 record every cluster from which one was restored)",
+            ));
+        }
+        // If it is from an earlier restore of the same data, no server filters its ID, so it would circulate for ever.
+        // With another ID, it would be applied again by the member of a larger ring that has made it.
+        if gtid.is_none()
+            && arrival.is_logged
             && self.ancestors.iter().any(|it| mark.seconds() <= it.replaced.into())
+        {
+            let text = format!(
+                "The next transaction has no GTID, and server {server_id} made it before this cluster was restored or \
+                 cloned. That server may be an earlier restore of the same data, whose transactions would circulate \
+                 between this cluster and a source that follows it. Set the parameter binlog_format to OFF until this \
+                 cluster has caught up, or import the source's data again"
+            );
+            return Err(SqlError::new(ER_REPLICA_FATAL_ERROR, text));
+        }
+        Ok(())
     }
 
     /// Returns `None` unless the transaction may be from the current identity.
@@ -308,8 +313,15 @@ mod tests {
     #[test]
     fn earlier_transactions_of_an_unknown_cluster_may_be_those_of_an_abandoned_copy() {
         let sibling_id = crate::default_server_id(SourceId(3));
-        assert_eq!(classify(anonymous(sibling_id, mark(250))), Some(Diverged));
-        assert_eq!(classify(anonymous(sibling_id, mark(400))), Some(Foreign));
+        for (seconds, is_logged, expected) in
+            [(250, true, None), (250, false, Some(Foreign)), (400, true, Some(Foreign))]
+        {
+            assert_eq!(
+                classify(Arrival { is_logged, ..anonymous(sibling_id, mark(seconds)) }),
+                expected,
+                "{seconds}"
+            );
+        }
     }
 
     #[test]

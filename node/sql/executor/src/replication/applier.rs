@@ -353,6 +353,7 @@ impl<'a> Applier<'a> {
             position: parse_file_name(&self.file).map(|file| (file, end)),
             follows_origin: self.progress.follows_origin,
             expects_gtids: instance.variables.requests_gtids(),
+            is_logged: instance.variables.is_binary_log_open(),
         };
         match self.lineage.provenance(&arrival, || instance.binary_log(kill.flag()))? {
             Provenance::Foreign => {}
