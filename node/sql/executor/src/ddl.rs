@@ -57,7 +57,7 @@ use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
 pub(crate) use foreign_keys::renames_any_column;
-pub(crate) use templates::{KnownCopies, rename_templates};
+pub(crate) use templates::{KnownCopies, check_not_template_of_caller, rename_templates};
 pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.

@@ -41,6 +41,7 @@ use node_tables::column_conversion::{
 use node_tables::definition::{TableDef, TableState};
 
 use crate::connection::{BindValues, QueryEngine};
+use crate::ddl::check_not_template_of_caller;
 use crate::interpreter::{is_in_stored_program, run};
 use crate::row_expressions::RowExpressions;
 use crate::rows::{RowWriter, with_txn};
@@ -248,6 +249,7 @@ impl<'a> DmlExecutor<'a> {
         }
         if table.temporary.is_none() {
             self.engine.check_not_fenced()?;
+            check_not_template_of_caller(self.catalog, &table.database)?;
             self.engine.has_permanent_writes.set(true);
         }
         self.engine.lock_table(table, MetadataLockMode::Write)?;

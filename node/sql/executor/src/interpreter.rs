@@ -37,18 +37,25 @@ use crate::spill::row_buffer::{RowBuffer, RowBufferReader};
 const CALL_DEPTH_MAX: usize = 32;
 
 thread_local! {
-    /// The programs running on this thread, outermost first.
-    static CALL_STACK: RefCell<Vec<*const StoredProgram>> = const { RefCell::new(Vec::new()) };
+    /// The programs running on this thread, outermost first, with their databases.
+    static CALL_STACK: RefCell<Vec<(*const StoredProgram, Option<String>)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns how many calls of the program are on the stack.
 pub(crate) fn recursion_depth(program: &StoredProgram) -> usize {
-    CALL_STACK.with_borrow(|calls| calls.iter().filter(|call| std::ptr::eq(**call, program)).count())
+    CALL_STACK.with_borrow(|calls| calls.iter().filter(|(call, _)| std::ptr::eq(*call, program)).count())
 }
 
 /// Returns whether this thread is running a stored program.
 pub(crate) fn is_in_stored_program() -> bool {
     CALL_STACK.with_borrow(|calls| !calls.is_empty())
+}
+
+/// Returns the databases of the running programs, except `database`.
+pub(crate) fn other_running_databases(database: &str) -> Vec<String> {
+    CALL_STACK.with_borrow(|calls| {
+        calls.iter().filter_map(|(_, own)| own.as_ref().filter(|own| *own != database)).cloned().collect()
+    })
 }
 
 /// Keeps a program on the call stack until dropped.
@@ -62,7 +69,7 @@ impl CallStackGuard {
                 "Thread stack overrun: stored programs call each other too deeply",
             ));
         }
-        CALL_STACK.with_borrow_mut(|calls| calls.push(program));
+        CALL_STACK.with_borrow_mut(|calls| calls.push((program, program.database.clone())));
         Ok(Self)
     }
 }

@@ -232,7 +232,7 @@ impl SchemaView {
         Ok(row)
     }
 
-    fn load<T: for<'a> Deserialize<'a>>(&self, key: &Key) -> SqlResult<Option<T>> {
+    pub(crate) fn load<T: for<'a> Deserialize<'a>>(&self, key: &Key) -> SqlResult<Option<T>> {
         self.read_catalog_row(key)?.as_deref().map(decode).transpose()
     }
 

@@ -29,7 +29,7 @@ use node_tables::definition::{TableDef, TableState};
 
 use super::{DdlExecutor, drop_events};
 use definitions::DefinitionCopier;
-pub(crate) use origins::StoredDatabase;
+pub(crate) use origins::{StoredDatabase, check_not_template_of_caller};
 pub(crate) use renaming::rename_templates;
 
 /// The instance forgets all copies when it knows this many, because other instances may have dropped them.

@@ -13,7 +13,7 @@ use node_tables::definition::TableState;
 
 use super::Session;
 use super::locks::ddl_targets;
-use crate::ddl::renames_any_column;
+use crate::ddl::{check_not_template_of_caller, renames_any_column};
 
 /// The locks of one DDL statement. Dropping the value releases them.
 pub(super) struct DdlLocks {
@@ -31,6 +31,8 @@ impl Session {
         }
         self.lock_new_names_in_cluster(ddl)?;
         let (changed, mut related) = (self.tables_changed_by(ddl)?, self.parents_of_new_keys(ddl)?);
+        let view = self.schema_view();
+        changed.iter().try_for_each(|name| check_not_template_of_caller(&view, &name.database))?;
         let cluster = self.lock_ddl_targets_in_cluster(ddl, &changed, &related)?;
         related.extend(self.children_of_renamed_tables(ddl)?);
         // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.

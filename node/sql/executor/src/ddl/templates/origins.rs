@@ -1,10 +1,13 @@
 //! The databases from which a copy's stored programs come, and whose names their strings may therefore contain.
 
-use node_sql_types::error::SqlResult;
+use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::row_store::{ReadMode, StoreTxn};
 use node_tables::catalog_rows::{database_key, decode};
 use node_tables::definition::DatabaseDef;
 use serde::{Deserialize, Serialize};
+
+use crate::interpreter::other_running_databases;
+use crate::schema::SchemaView;
 
 /// A database's whole catalog row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -40,4 +43,18 @@ impl StoredDatabase {
         let definition = DatabaseDef { name: name.to_owned(), collation: own.collation, template };
         Self { definition, other_origins }
     }
+}
+
+/// Refuses to change `database` while a stored program of one of its copies runs. The program can reach its template
+/// through a view, trigger or routine of a third database, whose names a copy does not replace.
+pub(crate) fn check_not_template_of_caller(catalog: &SchemaView, database: &str) -> SqlResult<()> {
+    for caller in other_running_databases(database) {
+        let stored: Option<StoredDatabase> = catalog.load(&database_key(&caller))?;
+        if stored.iter().flat_map(StoredDatabase::origins).any(|origin| origin == database) {
+            return Err(SqlError::unsupported(format!(
+                "changing the template {database} from a stored program of its copy {caller}"
+            )));
+        }
+    }
+    Ok(())
 }

@@ -172,6 +172,33 @@ fn the_dynamic_sql_of_a_copy_never_reaches_its_template() {
 }
 
 #[test]
+fn a_program_of_a_copy_cannot_change_its_template_through_a_third_database() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (note TEXT); INSERT INTO t VALUES ('seed'); CREATE DATABASE tools");
+    client.run("CREATE VIEW tools.v AS TABLE test.t; CREATE TABLE tools.log (n INT); CREATE TABLE tools.watched (n INT)");
+    client.run("CREATE TRIGGER tools.purge AFTER INSERT ON tools.watched FOR EACH ROW DELETE FROM test.t");
+    client.run("CREATE PROCEDURE tools.empty_table() TRUNCATE test.t; CREATE PROCEDURE tools.drop_all() DROP DATABASE test");
+    let bodies = [
+        "DELETE FROM tools.v",
+        "INSERT INTO tools.watched VALUES (1)",
+        "CALL tools.empty_table()",
+        "CALL tools.drop_all()",
+    ];
+    for (number, body) in bodies.iter().enumerate() {
+        client.run(&format!("CREATE PROCEDURE p{number}() {body}"));
+    }
+    client.run("CREATE PROCEDURE log_call() INSERT INTO tools.log VALUES (1); CREATE DATABASE work FROM TEMPLATE test");
+    for (number, body) in bodies.iter().enumerate() {
+        assert_eq!(client.error(&format!("CALL work.p{number}()")).0, 1235, "{body}");
+    }
+    client.run("CALL work.log_call()");
+    assert_eq!([client.rows("TABLE test.t"), client.rows("TABLE tools.log")], ["seed", "1"]);
+    client.run("CALL test.p0()");
+    assert_eq!(client.rows("TABLE test.t"), "");
+}
+
+#[test]
 fn what_would_affect_another_database_is_refused() {
     let server = TestServer::new();
     let mut client = copy_of(&server, SHOP);
