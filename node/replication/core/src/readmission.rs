@@ -50,8 +50,8 @@ const RESOLVE_MAX: usize = 256;
 pub struct ReadmissionLimits {
     /// A peer that has not responded within this time is replaced by another one.
     pub response_timeout_ms: Millis,
-    /// If the transactions that peers reported are not all decided within this time, the source node is
-    /// assumed to be stuck and the copy restarts.
+    /// If the transactions that peers reported are not all decided within this time, the copy
+    /// restarts from the member that is then the most advanced.
     pub settle_timeout_ms: Millis,
     /// Target size of each copied block.
     pub block_bytes: u32,
@@ -253,6 +253,8 @@ impl Readmission {
                 self.resume_copy(context);
             }
             ReadmissionStage::Settle { until, .. } if *until <= context.now => {
+                // Another member's state is older, so this node would need even more transactions that are gone.
+                self.tries = 0;
                 self.restart_copy(CopyRetryReason::Undecided, context)
             }
             ReadmissionStage::Settle { blocks_vector, .. } => {

@@ -354,3 +354,14 @@ fn copy_from_a_stuck_member_is_restarted() {
     assert!(actions.iter().any(again), "{actions:?}");
     checkpoint_request(&actions);
 }
+
+#[test]
+fn copy_that_cannot_catch_up_restarts_from_the_most_advanced_member() {
+    for (settled_on_0, source) in [(3, 1), (9, 0)] {
+        let mut world = JoinHarness::new();
+        world.copied(&[txn(0, 1)]);
+        world.status(0, settled_on_0);
+        let actions = world.tick(ReadmissionLimits::default().settle_timeout_ms);
+        assert_eq!(checkpoint_request(&actions).0, source);
+    }
+}
