@@ -236,7 +236,7 @@ DELETE FROM p0
 -- A table that one statement renames and makes its own parent
 CREATE TABLE t (id INT PRIMARY KEY, up INT)
 INSERT INTO t VALUES (1, NULL), (2, 1), (3, NULL)
-ALTER TABLE t RENAME TO u, ADD FOREIGN KEY (up) REFERENCES u (id) ON DELETE CASCADE
+ALTER TABLE t RENAME TO u, ADD FOREIGN KEY (up) REFERENCES t (id) ON DELETE CASCADE
 DELETE FROM u WHERE id = 1
 
 -- The move to utf8mb4
