@@ -131,6 +131,11 @@ impl CatchUpTracker {
         self.in_flight.take_if(|in_flight| in_flight.peer == peer);
         self.on_payload_request_failed(peer);
     }
+    /// Forgets which peers lacked the missed transactions, because a full copy needs only later ones.
+    pub(crate) fn on_copy_started(&mut self) {
+        self.peers.iter_mut().for_each(|view| view.backoff_until = None);
+        (self.in_flight, self.behind_since) = (None, None);
+    }
     pub(crate) fn memberships(&self) -> Vec<Option<Membership>> {
         let others = self.peers.iter().enumerate().filter(|(id, _)| *id != usize::from(self.own.0));
         others.map(|(_, view)| view.membership).collect()

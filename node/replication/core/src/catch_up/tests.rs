@@ -134,6 +134,14 @@ fn stale_response_is_used_but_causes_no_backoff() {
     assert_eq!(decisions.len(), 1);
 }
 
+#[test]
+fn full_copy_fetches_from_peers_that_lacked_earlier_transactions() {
+    let mut me = with_unhelpful_peers([5, 0, 0], &ordering(0));
+    me.on_copy_started();
+    let (peer, _, txns) = expect_fetch(me.next_fetch(&ordering(4), 10));
+    assert_eq!((peer, txns), (0, vec![txn(0, 5)]));
+}
+
 /// Returns a state in which every peer has failed to help since time 0.
 fn with_unhelpful_peers(peers: [u64; 3], ordering: &TxnApplyOrder) -> CatchUpTracker {
     let mut me = catch_up(peers);

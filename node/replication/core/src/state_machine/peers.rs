@@ -244,6 +244,7 @@ impl StorageStateMachine {
         self.applied = begin.checkpoint.ordered.clone();
         out.push(StorageAction::ResetRows(self.applied.clone()));
         self.discard_pending();
+        self.catch_up.on_copy_started();
         let mut actions = Vec::new();
         self.acceptor.install_peer_checkpoint(begin, node.rows(), &mut actions);
         for action in actions {
