@@ -37,6 +37,9 @@ use crate::faults::SimBug;
 use crate::net::{IncarnationId, MS, Micros, ProcessId, SimEvent};
 use crate::rows::SimRowStore;
 
+/// A number of retained transaction records that no simulation reaches.
+pub(crate) const AMPLE_HISTORY: usize = 100_000;
+
 /// The storage node's limits. They are smaller than in production, so that simulations reach them and copying
 /// all rows to a new disk takes several requests.
 const LIMITS: StorageLimits = StorageLimits {
@@ -180,7 +183,7 @@ impl SimStorageNode {
     pub(crate) fn new(index: usize, quorum: Quorum, context: &mut SimContext) -> SimStorageNode {
         let random = &mut context.random;
         let segment_batches = random.between(4, 200) as usize;
-        let retained = if random.chance(30) { random.between(20, 60) } else { 100_000 } as usize;
+        let retained = if random.chance(30) { random.between(20, 60) as usize } else { AMPLE_HISTORY };
         SimStorageNode {
             index,
             incarnation: 0,

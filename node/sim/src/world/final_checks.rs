@@ -10,7 +10,7 @@ use super::{HEALTHY_PHASE_MS, PROGRESS_TIMEOUT, QUIESCENCE_TIMEOUT, Simulation};
 use crate::instance::{check_counters, check_final_tables, decode_all_lists};
 use crate::net::MS;
 use crate::oracle::SimReport;
-use crate::storage::SimStorageNode;
+use crate::storage::{AMPLE_HISTORY, SimStorageNode};
 
 impl Simulation {
     /// Ends all faults.
@@ -20,6 +20,8 @@ impl Simulation {
         self.cpu_starved.clear();
         // Two idle transactions in a row could keep an instance's only client from writing until the timeout.
         self.context.oracle.workload.idle_transactions = false;
+        // A short history can lose a record before any peer could fetch it, so a new disk would never catch up.
+        self.retain_history(AMPLE_HISTORY);
         // Reconnect everything, because any connection may have lost a message.
         for link in self.links() {
             self.break_connection(link, self.context.now);
