@@ -9,3 +9,4 @@ mod large_transactions;
 mod limits;
 mod schema_races;
 mod sysbench;
+mod test_restore;

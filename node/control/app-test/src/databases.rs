@@ -192,7 +192,7 @@ impl<'a> Databases<'a> {
         match uncovered.first() {
             None => Ok(()),
             Some(name) => Err(TestError::Unrestored(format!(
-                "the server also writes the database {name}, so the test has stopped, and has not restored that one. It must exist before the tests and be named by --reset-database"
+                "the server also writes the database {name}, so the test has stopped, and has not restored that one. It must exist before the tests and be named by --reset-database. If another application writes it, pass --user"
             ))),
         }
     }

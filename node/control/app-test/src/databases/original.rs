@@ -49,19 +49,24 @@ static WRITTEN_DATABASE: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) struct StoredProgram {
     pub(super) statement: String,
     pub(super) sql_mode: String,
+    pub(super) collation: String,
     pub(super) time_zone: Option<String>,
 }
 
 impl StoredProgram {
     pub(super) fn create(&self, session: &mut Conn, database: &str) -> Result<(), SqlError> {
-        let [own_zone] = query_row(session, "SELECT @@time_zone")?;
-        let set = |mode: &str, zone: &str| {
-            format!("SET sql_mode = {}, time_zone = {}", quote_text(mode), quote_text(zone))
+        let [own_collation, own_zone] = query_row(session, "SELECT @@collation_connection, @@time_zone")?;
+        let set = |values: [&str; 3]| {
+            let [mode, collation, zone] = values.map(quote_text);
+            format!("SET sql_mode = {mode}, collation_connection = {collation}, time_zone = {zone}")
         };
         execute(session, &format!("USE {}", quote_name(database)))?;
-        execute(session, &set(&self.sql_mode, self.time_zone.as_ref().unwrap_or(&own_zone)))?;
+        execute(
+            session,
+            &set([&self.sql_mode, &self.collation, self.time_zone.as_ref().unwrap_or(&own_zone)]),
+        )?;
         let result = execute(session, &self.statement);
-        execute(session, &set("", &own_zone)).and(result)
+        execute(session, &set(["", &own_collation, &own_zone])).and(result)
     }
 }
 
@@ -120,8 +125,8 @@ fn read_events(session: &mut Conn, database: &str) -> Result<BTreeMap<String, St
     let mut events = BTreeMap::new();
     for [_, name] in query(session, &format!("SHOW EVENTS FROM {}", quote_name(database)))? {
         let show = format!("SHOW CREATE EVENT {}.{}", quote_name(database), quote_name(&name));
-        let [_, sql_mode, time_zone, statement] = query_row(session, &show)?;
-        events.insert(name, StoredProgram { statement, sql_mode, time_zone: Some(time_zone) });
+        let [_, sql_mode, time_zone, statement, _, collation] = query_row(session, &show)?;
+        events.insert(name, StoredProgram { statement, sql_mode, collation, time_zone: Some(time_zone) });
     }
     Ok(events)
 }

@@ -19,9 +19,10 @@ pub(super) fn undo(session: &mut Conn, columns: &[Column], tables: [&TableName; 
     let mut triggers = Vec::new();
     for [name] in query(session, &select)? {
         let name = format!("{}.{}", quote_name(database), quote_name(&name));
-        let [_, sql_mode, statement] = query_row(session, &format!("SHOW CREATE TRIGGER {name}"))?;
+        let [_, sql_mode, statement, _, collation] =
+            query_row(session, &format!("SHOW CREATE TRIGGER {name}"))?;
         execute(session, &format!("DROP TRIGGER {name}"))?;
-        triggers.push(StoredProgram { statement, sql_mode, time_zone: None });
+        triggers.push(StoredProgram { statement, sql_mode, collation, time_zone: None });
     }
     undo_statements(columns, tables.map(quote_table)).iter().try_for_each(|it| execute(session, it))?;
     triggers.iter().try_for_each(|trigger| trigger.create(session, database))
