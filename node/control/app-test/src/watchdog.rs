@@ -19,7 +19,7 @@ trap '' HUP INT PIPE TERM
 end() {
   for group in $groups; do kill -s KILL -- "-$group" || kill -s KILL "-$group"; done
   for _ in 1 2 3 4 5 6 7 8 9 10; do
-    files=$(grep -lF "$1" /proc/[0-9]*/environ)
+    files=$(grep -l "$1" /proc/[0-9]*/environ)
     [ -n "$files" ] || break
     for file in $files; do id=${file#/proc/}; kill -s KILL "${id%/environ}"; done
   done

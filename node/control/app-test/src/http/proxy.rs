@@ -5,6 +5,8 @@
 //! - Messages pass unchanged, except for `Expect`, which the proxy answers, and an offer to change to HTTP/2.
 //! - A request that the server has received is followed until its answer, even if its client has gone.
 
+mod http2;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -221,13 +223,6 @@ fn refusal(status: &str, text: &str) -> Vec<u8> {
     format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into()
 }
 
-/// Returns an empty SETTINGS frame, and a GOAWAY frame with the error HTTP_1_1_REQUIRED (RFC 9113).
-fn http2_refusal() -> Vec<u8> {
-    let length = u8::try_from(8 + NO_HTTP2.len()).expect("the text is short");
-    let frames = [0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, length, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 13];
-    [&frames, NO_HTTP2.as_bytes()].concat()
-}
-
 /// A final response, as far as it has been read.
 struct Reply {
     head: Head,
@@ -297,7 +292,7 @@ impl Shared {
         let mut head = client.reader.read_head().await.map_err(unreadable)?;
         if head.line.ends_with(b" HTTP/2.0") {
             self.note_refusal("HTTP/2 connections", NO_HTTP2);
-            return Err(http2_refusal());
+            return Err(http2::refuse(client).await.unwrap_or_default());
         }
         let (method, uri) = head.parse_request_line().map_err(unreadable)?;
         if method == Method::CONNECT {
@@ -466,6 +461,12 @@ impl Proxy {
     pub(crate) fn drain(&self) -> usize {
         let mut traffic = self.shared.traffic.subscribe();
         self.shared.traffic.send_modify(|traffic| traffic.is_stopped = true);
+        if traffic.borrow().unanswered > 0 {
+            print_notice(&format!(
+                "Waiting up to {} s for the server's answers.",
+                self.answer_timeout.as_secs()
+            ));
+        }
         let is_answered = |traffic: &Traffic| traffic.unanswered == 0;
         self.runtime.block_on(async {
             _ = tokio::time::timeout(self.answer_timeout, traffic.wait_for(is_answered)).await;

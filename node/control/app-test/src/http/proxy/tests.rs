@@ -169,7 +169,14 @@ fn offer_of_http2_is_removed_and_other_protocols_get_an_explanation() {
     assert_eq!(Peer::new(server.accept().unwrap().0).head(), "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_eq!(proxy.refusals(), []);
     let answer = |request| Peer::client(&proxy, request).read_to_end();
-    assert!(answer("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").ends_with(NO_HTTP2.as_bytes()));
+    // The preface, an empty SETTINGS frame, and the HEADERS frame of stream 1.
+    let frames = answer("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0\0\0\0\x01\x05\0\0\0\x01");
+    let text = String::from_utf8_lossy(&frames);
+    assert!(
+        text.contains("\x01\x05\0\0\0\x01\0\x07:status\x03505") && text.contains("grpc-message"),
+        "{text:?}"
+    );
+    assert!(text.ends_with(NO_HTTP2));
     assert_eq!(answer("\x16\x03\x01"), TLS_HANDSHAKE_FAILURE);
     assert_eq!(proxy.refusals(), [("HTTP/2 connections", NO_HTTP2), ("TLS connections", NO_TLS)]);
     assert!(answer("GET /a b HTTP/1.1\r\n\r\n").ends_with(b"is not METHOD TARGET HTTP/1.1\n"));
