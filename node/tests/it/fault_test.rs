@@ -75,6 +75,7 @@ fn untestable_commands_end_with_a_message() {
     for (timeout, script, expected, message) in [
         ("1", "setsid sleep 600 & sleep 600", 2, "was still running after"),
         ("60", "kill -INT $PPID; sleep 600", 130, "interrupted"),
+        ("60", "echo login with $MYSQL_PWD failed; exit 3", 2, "login with *** failed"),
         ("60", "sql 'BEGIN; INSERT INTO t VALUES (1); ROLLBACK'", 2, "committed no write"),
         ("60", "echo 'INSERT INTO t VALUES (1);' >>grows.sql; sql 'source grows.sql'", 2, "not repeatable"),
     ] {

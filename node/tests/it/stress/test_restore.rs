@@ -1,5 +1,5 @@
 //! Interrupts two server tests on one cluster. Each database must end as it began, at once or after the printed
-//! command, and no process of a test may survive. `SEED=n` chooses another order and other moments.
+//! command, and no process of a test may survive. `SEED=n` chooses another order and other requests.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -110,7 +110,7 @@ pub(super) fn remove(session: &WriterSession<'_>, owner: &str) -> Result<(), Tes
     Ok(())
 }
 
-/// Saved states without a journal may be somebody's only copy, so no command drops them.
+/// Saved states without a journal may be the user's only copy, so no command drops them.
 pub(super) fn require_no_stray_states(session: &WriterSession<'_>) -> Result<(), TestError> {
     let mut stray = session.run(list_databases)?;
     stray.retain(|name| name.starts_with(PREFIX) && name != DATABASE);

@@ -130,7 +130,7 @@ struct Shared {
 
 pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
-    /// How long the server may take to answer a request for which nobody waits.
+    /// How long the server may take to answer a request whose client has gone.
     answer_timeout: Duration,
     shared: Arc<Shared>,
     runtime: Runtime,
