@@ -70,6 +70,8 @@ SERVER_FINDINGS = {
     "missing-timeout: POST /redeem",
 }
 SEVERAL_WRITERS_FINDINGS = {"race: POST /bookings with itself", "half-applied: POST /transfers with itself"}
+# Only the refused coupon changes nothing.
+SERVER_COVERAGE = {"recorded": 10, "tested": 9, "read_only": 1, "untested": 0}
 # The shop deletes its carts, and the test suite does not assert on its migration.
 INVISIBLE = {"INSERT carts", "INSERT migrations"}
 RULES = ["DISCONNECT AFTER COMMIT ON orders", "ERROR 1213 BEFORE WRITE ON orders"]
@@ -105,6 +107,7 @@ def check_server(variant: str, mode: str, expected: set[str]) -> bool:
     results = json.loads(run.stdout)["scenarios"]
     found = {f"{one['problem']}: {one['request']}" for one in results if one["problem"]}
     is_right = (run.returncode, found) == (int(bool(expected)), expected) and all(one["judged"] for one in results)
+    is_right &= json.loads(run.stdout)["coverage"] == SERVER_COVERAGE
     is_right &= not any("token-of-the-customer" in text for text in texts)
     print(
         f"{'ok' if is_right else 'FAIL':6}{variant} server, {mode}: {len(results)} scenarios in {time.monotonic() - began:.0f} s"

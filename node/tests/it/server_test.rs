@@ -167,3 +167,21 @@ fn dead_connection_and_forgotten_retry_are_errors_and_nothing_is_reset_without_c
     run(&mut cluster.connect(&cluster.writer()), "CREATE DATABASE borealis_test_state_0_0");
     assert_refused("--reset-database=app", "without a record of their sources: borealis_test_state_0_0");
 }
+
+#[test]
+fn server_with_one_worker_is_untested_unless_that_is_allowed() {
+    let (cluster, _) = start(TestManifest::single_master());
+    let database = Mutex::new(cluster.address(&cluster.writer()));
+    let server = serve(move |path| {
+        let only_worker = database.lock().expect("no panic");
+        answer(only_worker.clone(), path)
+    });
+    let tests = "post book/7 200 && post book/7 200";
+    let options = "--scenarios=race,lost-commit --reset-database=app";
+    let (code, report, text) = test(&cluster, &server, options, tests);
+    let coverage = json!({"recorded": 2, "tested": 0, "read_only": 1, "untested": 1});
+    assert_eq!((code, &report["coverage"]), (Some(3), &coverage), "{text}");
+    assert_eq!(report["untested"]["POST /book/{id}"], "the server did not handle two requests at once");
+    let (code, _, text) = test(&cluster, &server, &format!("{options} --allow-untested"), "post book/7 200");
+    assert_eq!(code, Some(0), "{text}");
+}

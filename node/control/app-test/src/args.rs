@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum, value_parser};
 
 use crate::Address;
-use crate::scenarios::Fault;
+use crate::plan::faults::Fault;
 
 /// Leaves time for the last scenario within five minutes.
 const SERVER_TIME_LIMIT_SECONDS: u32 = 260;
@@ -44,6 +44,9 @@ pub struct TestOptions {
     /// File of accepted findings, with an ID and a problem on each line. They do not fail the test.
     #[arg(long, value_name = "FILE")]
     pub(crate) accepted: Option<PathBuf>,
+    /// Replace this file with the findings of this test, for --accepted. The exit code does not change.
+    #[arg(long, value_name = "FILE", conflicts_with = "only")]
+    pub(crate) write_accepted: Option<PathBuf>,
     /// How many kinds of transaction to test, starting with the most frequent.
     #[arg(long, value_name = "N", default_value_t = 20)]
     pub(crate) max_transactions: usize,
@@ -82,6 +85,9 @@ pub(crate) struct ServerOptions {
     /// Tables to compare although the server also writes them for GET requests or while it is idle.
     #[arg(long, value_name = "TABLE,...", value_delimiter = ',', requires = "has_server")]
     pub(crate) compare: Vec<String>,
+    /// Accept that some writing requests are untested. Otherwise, a test without findings then exits with 3.
+    #[arg(long, requires = "has_server")]
+    pub(crate) allow_untested: bool,
 }
 
 fn parse_server_url(text: &str) -> Result<Address, &'static str> {
@@ -137,8 +143,7 @@ impl TestOptions {
     }
 
     pub(crate) fn selects(&self, fault: Fault) -> bool {
-        let is_default = !matches!(fault, Fault::Restart | Fault::BlueGreen);
-        self.scenarios.contains(&fault) || self.scenarios.is_empty() && is_default
+        fault.is_selected(&self.scenarios)
     }
 
     /// Returns whether a selected scenario needs the binary log. The control runs then have it too.

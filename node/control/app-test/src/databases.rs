@@ -22,10 +22,11 @@ use node_sql_types::schema::TableName;
 use self::original::Original;
 pub(crate) use self::restore::{require_no_other_test, restore_after_kill};
 use self::writer::WriterSession;
-use crate::data::{self, Data, DataRequest, Tables};
+use crate::observation::data::{self, Data, DataRequest, Tables};
 use crate::output::print_notice;
 use crate::{Cluster, Interruption, TestError, error_chain};
 
+#[cfg_attr(test, derive(Default))]
 pub(crate) struct State {
     number: usize,
     data: OnceLock<Arc<Data>>,

@@ -3,10 +3,12 @@
 mod proxy;
 mod request;
 mod response;
+mod routes;
 mod secrets;
 mod wire;
 
 pub(crate) use self::proxy::{Answer, Arrival, PendingResponse, Proxy};
 pub(crate) use self::request::Request;
 pub(crate) use self::response::{Meaning, Response};
+pub(crate) use self::routes::Routes;
 pub(crate) use self::secrets::is_secret_name;

@@ -16,7 +16,7 @@ use self::secrets::Secrets;
 use crate::{TestError, error_chain};
 
 /// The JSON keys whose values are the command's own words, on which scripts rely.
-const FIXED_KEYS: [&str; 5] = ["id", "mode", "scenario", "outcome", "problem"];
+const FIXED_KEYS: [&str; 7] = ["id", "mode", "scenario", "outcome", "problem", "finding", "status"];
 const XML_ENTITIES: [(&str, &str); 4] = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("\"", "&quot;")];
 
 static SECRETS: LazyLock<Mutex<Secrets>> =

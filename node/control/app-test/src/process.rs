@@ -7,7 +7,7 @@ use std::process::{Child, Command};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::NamedTempFile;
 
-use crate::runner::Exit;
+use crate::observation::run::Exit;
 use crate::{Cluster, TestError, watchdog};
 
 const OUTPUT_LINES: usize = 20;
@@ -30,11 +30,7 @@ impl Process {
     }
 
     pub(crate) fn exit(&mut self) -> Result<Option<Exit>, TestError> {
-        Ok(self.0.try_wait()?.map(|status| match status.code() {
-            Some(0) => Exit::Success,
-            Some(code) => Exit::Failure(format!("exited with {code}")),
-            None => Exit::Failure(format!("ended with {status}")),
-        }))
+        Ok(self.0.try_wait()?.map(Exit::from))
     }
 }
 

@@ -103,7 +103,8 @@ pub(crate) enum PlaygroundCommand {
     /// Run a program through Aurora's failures and through races, and report what it does wrong.
     ///
     /// The program must connect to $DATABASE_URL, do the same work in every run, and exit with 0 if it succeeds.
-    /// Exit codes: 0 if no scenario fails, 1 if one does, 2 if nothing could be judged, 130 if interrupted.
+    /// Exit codes: 0 if no scenario fails, 1 if one does, 2 if nothing could be judged, 3 if a server's writing
+    /// requests are untested, 130 if interrupted.
     #[command(
         after_help = "Examples:\n  borealis-node playground test --init schema.sql -- python checkout.py\n  borealis-node playground test -f cluster.yaml --setup 'npm run migrate' --junit faults.xml -- npm test\n  borealis-node playground test --init schema.sql --mode multi-master --race 'python book.py bob' -- python book.py ann"
     )]

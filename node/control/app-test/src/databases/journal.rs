@@ -12,7 +12,7 @@ use node_setup::sql::{SqlError, execute, query, quote_name, quote_text, try_lock
 use super::original::Original;
 use super::writer::WriterSession;
 use crate::TestError;
-use crate::data::list_databases;
+use crate::observation::data::list_databases;
 
 /// Starts the name of each database that a test creates.
 pub(super) const PREFIX: &str = "borealis_test_state_";

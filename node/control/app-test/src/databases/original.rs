@@ -12,7 +12,7 @@ use node_setup::sql::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::data::list_databases;
+use crate::observation::data::list_databases;
 
 /// The objects besides tables: their kind, their view in `information_schema`, its column with the database, and the
 /// columns that define them.

@@ -5,7 +5,7 @@ use node_setup::sql::{SqlError, execute, query, query_row, quote_name, quote_tex
 use node_sql_types::schema::TableName;
 
 use super::original::StoredProgram;
-use crate::data::{Column, quote_table};
+use crate::observation::data::{Column, quote_table};
 
 /// Removes from `current` the difference between `before` and `after`. The table's triggers are dropped meanwhile,
 /// because the application has not run these statements, and a trigger may write to any database.

@@ -1,7 +1,7 @@
-//! A recorded request, and the name by which a report calls it.
+//! A recorded request.
 
 use bytes::Bytes;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::header::{CONTENT_TYPE, COOKIE, HeaderValue, UPGRADE};
 use hyper::http::request::Parts;
 use serde_json::Value;
 
@@ -67,6 +67,15 @@ impl Request {
         Some(Self { head, body: self.body.clone() })
     }
 
+    pub(crate) fn has_cookie(&self) -> bool {
+        self.head.headers.contains_key(COOKIE)
+    }
+
+    /// Returns whether it asks for another protocol, such as WebSocket.
+    pub(crate) fn is_upgrade(&self) -> bool {
+        self.head.headers.contains_key(UPGRADE)
+    }
+
     pub(crate) fn has_method_of(&self, other: &Self) -> bool {
         self.head.method == other.head.method
     }
@@ -87,16 +96,14 @@ impl Request {
         all
     }
 
-    /// Returns a name such as `POST /orders/{id}/pay`, which has no credentials and is the same in every run.
-    pub(crate) fn name(&self) -> String {
+    /// Returns the operation, if one path serves several.
+    pub(super) fn operation(&self) -> Option<String> {
         let parameters = self.parameters();
         let value =
             |key: &str| parameters.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str());
-        let operations =
+        let mut operations =
             OPERATION_PARAMETERS.into_iter().filter_map(value).chain(value("query").and_then(graphql_field));
-        let operation = operations.into_iter().find(|text| is_identifier(text));
-        let suffix = operation.map(|text| format!(" ({text})")).unwrap_or_default();
-        format!("{} {}{suffix}", self.head.method, path_pattern(self.head.uri.path()))
+        operations.find(|text| is_identifier(text)).map(str::to_owned)
     }
 
     #[cfg(test)]
@@ -121,25 +128,6 @@ mod tests {
         ] {
             let other = Request::of("POST", "/orders", &[(name, key)], "").with_other_idempotency_key();
             assert_eq!(other.as_ref().map(|it| it.head.headers[name].to_str().unwrap()), expected);
-        }
-    }
-
-    #[test]
-    fn name_has_the_operation_but_no_id_and_no_token() {
-        let form = [("content-type", "application/x-www-form-urlencoded")];
-        for (target, body, expected) in [
-            ("/api/v1/issues/12.json?key=secret", "", "POST /api/v1/issues/{id}.json"),
-            ("/api/2.0/runs/7", "", "POST /api/2.0/runs/{id}"),
-            ("/reset/AbCdEfGhIjKlMnOpQrStUvWxYzAb", "", "POST /reset/{id}"),
-            ("/users/7c9e6679-7425/roles", "", "POST /users/{id}/roles"),
-            ("/api.php", "token=abc&action=edit", "POST /api.php (edit)"),
-            (
-                "/graphql",
-                r#"{"query": "mutation($a: ID) { addItem(id: $a) { id } }"}"#,
-                "POST /graphql (addItem)",
-            ),
-        ] {
-            assert_eq!(Request::of("POST", target, &form, body).name(), expected);
         }
     }
 }

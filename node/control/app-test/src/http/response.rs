@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hyper::HeaderMap;
-use hyper::header::{CONTENT_TYPE, LOCATION};
+use hyper::header::{CONTENT_TYPE, LOCATION, SET_COOKIE};
+use hyper::{HeaderMap, StatusCode};
 use serde_json::Value;
 
 use super::request::path_pattern;
@@ -13,6 +13,9 @@ use super::request::path_pattern;
 const SHORT_TEXT_MAX: usize = 200;
 /// The JSON keys with which an API reports an error despite a status of 200.
 const ERROR_KEYS: [&str; 5] = ["error", "errors", "errorCode", "error_code", "exception"];
+/// The JSON keys with which an API names what it has created.
+const NAME_KEYS: [&str; 9] =
+    ["id", "slug", "name", "username", "login", "handle", "key", "code", "identifier"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Meaning {
@@ -29,6 +32,9 @@ struct Content {
     /// The target of a redirect, a short text, the words of a page, and the booleans at the top of a document.
     signals: BTreeSet<String>,
     has_error: bool,
+    sets_cookie: bool,
+    /// The values by which later requests may refer to what this one has created.
+    names: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -68,6 +74,33 @@ impl Content {
         }
     }
 
+    /// Adds the names of the one object that a document describes, perhaps inside a wrapper.
+    fn add_names(&mut self, document: &Value) {
+        let Some(fields) = document.as_object() else { return };
+        let wrapped = if fields.len() == 1 { fields.values().next() } else { fields.get("data") };
+        for object in [document].into_iter().chain(wrapped) {
+            let names = NAME_KEYS.iter().filter_map(|key| object.get(key)?.as_str());
+            self.names.extend(names.filter(|name| !name.is_empty()).map(str::to_owned));
+        }
+    }
+
+    /// Adds a redirect's path, and those parts of its query that may tell a success from a failure.
+    fn add_location(&mut self, location: &str, status: u16) {
+        let target = location.split('#').next().unwrap_or_default();
+        let (url, query) = target.split_once('?').unwrap_or((target, ""));
+        let path = url.split_once("//").map_or(url, |(_, rest)| rest.trim_start_matches(|it| it != '/'));
+        self.signals.insert(path_pattern(path));
+        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+            let is_word = value.chars().all(|it| it.is_ascii_lowercase() || "_- ".contains(it));
+            let is_flag =
+                matches!(&*value, "0" | "1") && ["error", "failed", "ok", "success"].contains(&&*name);
+            self.signals.insert(format!("{name}={}", if is_word || is_flag { &value } else { "" }));
+        }
+        if status == StatusCode::CREATED {
+            self.names.extend(path.rsplit('/').find(|segment| !segment.is_empty()).map(str::to_owned));
+        }
+    }
+
     /// Adds the words outside the tags. Those with a digit or an inner capital may be generated.
     fn add_words(&mut self, page: &str) {
         let texts = page.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
@@ -88,15 +121,15 @@ fn common<T: Ord + Clone>(sets: impl Iterator<Item = BTreeSet<T>>) -> BTreeSet<T
 impl Response {
     pub(crate) fn new(status: u16, headers: &HeaderMap, body: &[u8]) -> Self {
         let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        let mut content = Content::default();
+        let mut content = Content { sets_cookie: headers.contains_key(SET_COOKIE), ..Content::default() };
         if let Some(location) = header(LOCATION) {
-            let path = location
-                .rsplit_once("//")
-                .map_or(location, |(_, rest)| rest.trim_start_matches(|it| it != '/'));
-            content.signals.insert(path_pattern(path.split(['?', '#']).next().unwrap_or_default()));
+            content.add_location(location, status);
         }
         match (serde_json::from_slice(body), str::from_utf8(body)) {
-            (Ok(document), _) => content.add_json(&[], &document),
+            (Ok(document), _) => {
+                content.add_json(&[], &document);
+                content.add_names(&document);
+            }
             (_, Ok(text))
                 if body.len() <= SHORT_TEXT_MAX
                     && header(CONTENT_TYPE).is_none_or(|it| !it.contains("html")) =>
@@ -115,6 +148,18 @@ impl Response {
 
     pub(crate) fn is_server_error(&self) -> bool {
         self.status >= 500
+    }
+
+    pub(crate) fn is_redirect(&self) -> bool {
+        (300..400).contains(&self.status)
+    }
+
+    pub(crate) fn sets_cookie(&self) -> bool {
+        self.content.sets_cookie
+    }
+
+    pub(super) fn names(&self) -> &BTreeSet<String> {
+        &self.content.names
     }
 
     pub(crate) fn describe(&self) -> String {
@@ -151,7 +196,7 @@ mod tests {
         Response::new(
             status.parse().unwrap(),
             &HeaderMap::from_iter([(header.0, header.1.parse().unwrap())]),
-            body.as_bytes(),
+            if status == "302" { b"" } else { body.as_bytes() },
         )
     }
 
@@ -174,6 +219,10 @@ mod tests {
             (page, "200 <p>Thank you, order 3</p> Payment failed.", Meaning::Other),
             (redirect, "302 /orders/5", Meaning::Same),
             (redirect, "302 /cart", Meaning::Other),
+            (redirect, "302 /orders/5?error=1", Meaning::Other),
+            (["302 /cart?result=ok"; 2], "302 /cart?result=declined", Meaning::Other),
+            (["302 /done?next=http://a/cart"; 2], "302 /done?next=http://b/7", Meaning::Same),
+            (["302 /done?next=http://a/cart"; 2], "302 /failed?next=http://a/cart", Meaning::Other),
         ] {
             assert_eq!(response(actual).meaning(&controls.map(response).each_ref()), expected, "{actual}");
         }

@@ -1,0 +1,42 @@
+//! What a test says on standard error while it runs.
+
+use super::titles::title;
+use crate::output::print_notice;
+use crate::plan::label::Label;
+
+pub(crate) enum Progress<'a> {
+    RunningCommand,
+    WatchingTraffic,
+    Faults { count: usize, jobs: usize },
+    UntestedThreads,
+    SerialOrders { rival: &'a str },
+    Recording { url: &'a str },
+    Request { name: &'a str, repeats_tests: bool, restarts: bool },
+    ClusterFault(&'a Label),
+}
+
+impl Progress<'_> {
+    pub(crate) fn print(self) {
+        print_notice(&match self {
+            Self::RunningCommand => "Running the command without faults.".to_owned(),
+            Self::WatchingTraffic => "Watching the traffic without faults.".to_owned(),
+            Self::Faults { count, jobs } => {
+                let parallel = if jobs > 1 { format!(", {jobs} at a time") } else { String::new() };
+                format!("Running {count} fault scenario{}{parallel}.", if count == 1 { "" } else { "s" })
+            }
+            Self::UntestedThreads => {
+                "\nThe command has threads. To test their races, add `race` to --scenarios.".to_owned()
+            }
+            Self::SerialOrders { rival } => format!("\nRunning the command and `{rival}` in both orders."),
+            Self::Recording { url } => format!("Recording the tests' requests through {url}."),
+            Self::Request { name, restarts: true, .. } => format!(
+                "Testing {name}. It depends on the server's memory, so each run restarts it and repeats the earlier tests."
+            ),
+            Self::Request { name, repeats_tests: true, .. } => format!(
+                "Testing {name}. It depends on state outside the database, so each run repeats the earlier tests."
+            ),
+            Self::Request { name, .. } => format!("Testing {name}."),
+            Self::ClusterFault(label) => format!("Testing a fault of the cluster: {}.", title(label)),
+        });
+    }
+}
