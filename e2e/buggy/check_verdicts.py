@@ -107,7 +107,7 @@ def check_server(variant: str, mode: str, expected: set[str]) -> bool:
     results = json.loads(run.stdout)["scenarios"]
     found = {f"{one['problem']}: {one['request']}" for one in results if one["problem"]}
     is_right = (run.returncode, found) == (int(bool(expected)), expected) and all(one["judged"] for one in results)
-    is_right &= json.loads(run.stdout)["coverage"] == SERVER_COVERAGE
+    is_right &= bool(json.loads(run.stdout)["coverage"] == SERVER_COVERAGE)
     is_right &= not any("token-of-the-customer" in text for text in texts)
     print(
         f"{'ok' if is_right else 'FAIL':6}{variant} server, {mode}: {len(results)} scenarios in {time.monotonic() - began:.0f} s"
