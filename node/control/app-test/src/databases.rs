@@ -56,15 +56,6 @@ pub(crate) struct Databases<'a> {
     uncovered: Mutex<BTreeSet<String>>,
 }
 
-/// Ends a thread even after a panic, because its scope waits for it.
-struct StopOnDrop<'a>(&'a Interruption);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.set();
-    }
-}
-
 impl<'a> Databases<'a> {
     /// Lets `work` change the databases, and restores them however it ends. `work` must end its processes, and then
     /// call [`Self::await_requests`].
@@ -105,7 +96,7 @@ impl<'a> Databases<'a> {
         journal::create(&databases.session, &databases.owner)?;
         let stop = Interruption::default();
         std::thread::scope(|scope| {
-            let _stop = StopOnDrop(&stop);
+            let _stop = stop.set_on_drop();
             scope.spawn(|| databases.session.keep_alive(&stop));
             databases.protect(work)
         })

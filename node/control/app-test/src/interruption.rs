@@ -15,6 +15,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Clone, Default)]
 pub struct Interruption(Arc<(Mutex<bool>, Condvar)>);
 
+pub(crate) struct InterruptionGuard<'a>(&'a Interruption);
+
+impl Drop for InterruptionGuard<'_> {
+    fn drop(&mut self) {
+        self.0.set();
+    }
+}
+
 impl Interruption {
     pub fn listen() -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
@@ -38,6 +46,11 @@ impl Interruption {
     pub fn set(&self) {
         *self.0.0.lock() = true;
         self.0.1.notify_all();
+    }
+
+    /// Ends the threads that watch it even after a panic, because their scope waits for them.
+    pub(crate) fn set_on_drop(&self) -> InterruptionGuard<'_> {
+        InterruptionGuard(self)
     }
 
     pub(crate) fn check(&self) -> Result<(), TestError> {

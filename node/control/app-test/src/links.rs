@@ -111,7 +111,7 @@ pub(crate) fn with_links<T>(
             let (shared, sender) = (&shared, sender.clone());
             scope.spawn(move || shared.follow(instance, &sender));
         }
-        let stop = StopOnDrop(&shared.stop);
+        let stop = shared.stop.set_on_drop();
         links.wait_until_attached(interruption)?;
         (0..count).for_each(|instance| links.configure(instance, |own| own.clone_from(settings)));
         let result = work(&mut links);
@@ -123,15 +123,6 @@ pub(crate) fn with_links<T>(
         result
     })?;
     Ok((result, std::iter::from_fn(|| links.next(Duration::ZERO)).collect()))
-}
-
-/// Ends the threads even after a panic, because their scope waits for them.
-struct StopOnDrop<'a>(&'a Interruption);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.set();
-    }
 }
 
 impl Links<'_> {
