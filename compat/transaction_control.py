@@ -52,9 +52,11 @@ STATEMENTS = (
         "|ALTER TABLE {other|missing} COMMENT ''|CHECK TABLE other|XA {START 'x'|END 'x'|COMMIT 'x' ONE PHASE|ROLLBACK 'x'}}"
     ),
 )
+# InnoDB's purge and statistics threads lock tables too.
 METADATA_LOCKS = (
     "SELECT DISTINCT object_name, lock_type IN ('SHARED_READ_ONLY', 'SHARED_NO_READ_WRITE') "
-    "FROM performance_schema.metadata_locks WHERE object_schema = 'control' AND object_name IN ('t', 'counter') ORDER BY 1, 2"
+    "FROM performance_schema.metadata_locks WHERE object_schema = 'control' AND object_name IN ('t', 'counter') "
+    "AND owner_thread_id IN (SELECT thread_id FROM performance_schema.threads WHERE type = 'FOREGROUND') ORDER BY 1, 2"
 )
 
 
