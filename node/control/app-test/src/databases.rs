@@ -56,6 +56,17 @@ pub(crate) struct Databases<'a> {
     uncovered: Mutex<BTreeSet<String>>,
 }
 
+fn refuse(name: &str, reason: &str) -> TestError {
+    TestError::Untestable(format!("the test has not started, because it could not restore {name}: {reason}"))
+}
+
+fn explain(name: &str, error: TestError) -> TestError {
+    match error {
+        TestError::Sql(error) => refuse(name, &error.to_string()),
+        error => error,
+    }
+}
+
 impl<'a> Databases<'a> {
     /// Lets `work` change the databases, and restores them however it ends. `work` must end its processes, and then
     /// call [`Self::await_requests`].
@@ -103,16 +114,8 @@ impl<'a> Databases<'a> {
     }
 
     fn protect<T>(&self, work: impl FnOnce(&Self) -> Result<T, TestError>) -> Result<T, TestError> {
-        let proven = self.save_originals();
-        let (_first, originals) = match proven {
-            Ok(proven) => proven,
-            Err(error) => {
-                *self.session.interruption.lock() = Interruption::default();
-                // The next test removes what is left, or says how to.
-                _ = journal::remove(&self.session, &self.owner);
-                return Err(error);
-            }
-        };
+        let (_first, originals) = self.save_originals().map_err(|error| self.abandon(error, &[]))?;
+        self.prove_restore(&originals).map_err(|error| self.abandon(error, &originals))?;
         print_notice(&format!(
             "Saved {}. If the test is killed, restore the data with: {}",
             self.names.join(", "),
@@ -134,17 +137,19 @@ impl<'a> Databases<'a> {
         }
     }
 
-    /// Copies the databases, records them in the journal, and restores them once to prove that this works.
+    /// Ends a test that cannot start. `touched` are the databases that it may have reset.
+    fn abandon(&self, cause: TestError, touched: &[Original]) -> TestError {
+        *self.session.interruption.lock() = Interruption::default();
+        if let Err(error) = restore::require_unchanged(&self.session, touched) {
+            return TestError::Unrestored(format!("{}\n{error}", error_chain(&cause)));
+        }
+        // The next test removes what is left, or says how to.
+        _ = journal::remove(&self.session, &self.owner);
+        cause
+    }
+
+    /// Copies the databases, and records them in the journal.
     fn save_originals(&self) -> Result<(Arc<State>, Vec<Original>), TestError> {
-        let refuse = |name: &str, reason: &str| {
-            TestError::Untestable(format!(
-                "the test has not started, because it could not restore {name}: {reason}"
-            ))
-        };
-        let explain = |name: &str, error| match error {
-            TestError::Sql(error) => refuse(name, &error.to_string()),
-            error => error,
-        };
         for name in &self.names {
             if let Some(obstacle) =
                 self.session.run(|session| original::find_obstacle(session, name, &self.names))?
@@ -159,8 +164,11 @@ impl<'a> Databases<'a> {
                 self.session.run(|session| Original::read(session, name, &self.template(&first, index)));
             originals.push(read.map_err(|error| explain(name, error))?);
         }
-        journal::record(&self.session, &originals)?;
-        for original in &originals {
+        journal::record(&self.session, &originals).map(|()| (first, originals))
+    }
+
+    fn prove_restore(&self, originals: &[Original]) -> Result<(), TestError> {
+        for original in originals {
             let name = &original.database;
             if let Some(difference) =
                 restore::restore_database(&self.session, original).map_err(|it| explain(name, it))?
@@ -168,7 +176,7 @@ impl<'a> Databases<'a> {
                 return Err(refuse(name, &difference));
             }
         }
-        Ok((first, originals))
+        Ok(())
     }
 
     /// `drain` waits for the requests that the server has received, and returns how many it has not answered.
@@ -184,7 +192,7 @@ impl<'a> Databases<'a> {
         match uncovered.first() {
             None => Ok(()),
             Some(name) => Err(TestError::Unrestored(format!(
-                "the server also writes the database {name}, so the test has stopped, and has not restored that one. It must exist before the tests and be named by --reset-database. If another application writes it, pass --user"
+                "the server or a test also writes the database {name}, so the test has stopped, and has not restored that one. It must exist before the tests and be named by --reset-database. If another application writes it, pass --user"
             ))),
         }
     }

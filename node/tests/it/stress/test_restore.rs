@@ -412,6 +412,23 @@ fn what_a_reset_cannot_cover_is_refused_or_reported() {
 }
 
 #[test]
+fn copy_is_kept_if_the_first_restore_fails_and_the_data_differs() {
+    let cluster = start_cluster();
+    let (mut admin, server) = (cluster.connect("cluster"), serve(|_| Ok(200)));
+    run(&mut admin, "CREATE TABLE app.lines (id INT, FOREIGN KEY (id) REFERENCES shop.accounts (id))");
+    let mut test = TestCommand::start(&cluster, &["--server", &server, "--reset-database=shop"], "true");
+    std::thread::scope(|scope| {
+        let exit = scope.spawn(|| test.finish());
+        while !exit.is_finished() {
+            run(&mut admin, "INSERT INTO shop.orders (account) VALUES (1)");
+        }
+    });
+    assert!(test.output().contains("shop may differ from its copy, which is kept"), "{}", test.output());
+    run(&mut admin, "DROP TABLE app.lines");
+    assert_eq!(test.run_printed_command(&cluster).0, Some(0));
+}
+
+#[test]
 fn preparing_a_race_fires_no_trigger() {
     let cluster = start_cluster();
     let (address, mut admin) = (cluster.address("cluster"), cluster.connect("cluster"));

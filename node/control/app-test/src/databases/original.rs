@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use fancy_regex::Regex;
 use mysql::Conn;
+use node_error_codes::ER_CANT_CREATE_USER_WITH_GRANT;
 use node_setup::sql::{
     SqlError, digest, execute, query, query_bytes, query_row, quote_name, quote_text, without_auto_increment,
 };
@@ -146,6 +147,15 @@ fn read_grants(session: &mut Conn, database: &str) -> Result<BTreeSet<String>, S
     Ok(grants)
 }
 
+fn restore_grant(session: &mut Conn, grant: &str) -> Result<(), SqlError> {
+    execute(session, grant).map_err(|mut error| {
+        if let SqlError::Server { code: ER_CANT_CREATE_USER_WITH_GRANT, message, .. } = &mut error {
+            *message = format!("its rows are, but an account has been dropped. Create it again for {grant}");
+        }
+        error
+    })
+}
+
 /// Returns the statements that undo a line of `SHOW GRANTS`.
 fn undo_grant(grant: &str) -> Vec<String> {
     if let Some((revoked, account)) =
@@ -206,6 +216,20 @@ impl Original {
         format!("RESET DATABASE {} FROM TEMPLATE {}", quote_name(&self.database), self.template)
     }
 
+    /// Compares everything but the events and the grants.
+    fn differing_objects(&self, session: &mut Conn) -> Result<Vec<String>, SqlError> {
+        let mut actual = read_checksums(session, &self.database)?;
+        actual.extend(read_definitions(session, &self.database)?);
+        let objects = BTreeSet::from_iter(actual.keys().chain(self.fingerprint.keys()));
+        Ok(objects.into_iter().filter(|it| actual.get(*it) != self.fingerprint.get(*it)).cloned().collect())
+    }
+
+    pub(super) fn is_intact(&self, session: &mut Conn) -> Result<bool, SqlError> {
+        Ok(self.differing_objects(session)?.is_empty()
+            && read_events(session, &self.database)? == self.events
+            && read_grants(session, &self.database)? == self.grants)
+    }
+
     /// Returns the objects that still differ afterwards.
     pub(super) fn restore(&self, session: &mut Conn) -> Result<Vec<String>, SqlError> {
         let database = &self.database;
@@ -216,12 +240,7 @@ impl Original {
         self.drop_other_events(session)?;
         execute(session, &self.reset_statement())?;
         // The rows are read at once, because the application may write again.
-        let mut actual = read_checksums(session, database)?;
-        actual.extend(read_definitions(session, database)?);
-        let objects = BTreeSet::from_iter(actual.keys().chain(self.fingerprint.keys()));
-        let mut differing = Vec::from_iter(
-            objects.into_iter().filter(|it| actual.get(*it) != self.fingerprint.get(*it)).cloned(),
-        );
+        let mut differing = self.differing_objects(session)?;
 
         let events = read_events(session, database)?;
         let mut missing = self.events.iter().filter(|(name, _)| !events.contains_key(*name));
@@ -251,7 +270,7 @@ impl Original {
             if current == self.grants {
                 return Ok(true);
             }
-            self.grants.difference(&current).try_for_each(|grant| execute(session, grant))?;
+            self.grants.difference(&current).try_for_each(|grant| restore_grant(session, grant))?;
             let added = &read_grants(session, &self.database)? - &self.grants;
             added.iter().flat_map(|grant| undo_grant(grant)).try_for_each(|it| execute(session, &it))?;
         }

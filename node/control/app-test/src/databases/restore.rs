@@ -134,6 +134,20 @@ pub(super) fn restore_database(
     )))
 }
 
+/// Fails unless each database is known to equal its original.
+pub(super) fn require_unchanged(
+    session: &WriterSession<'_>,
+    originals: &[Original],
+) -> Result<(), TestError> {
+    match originals.iter().find(|it| !matches!(session.run(|session| it.is_intact(session)), Ok(true))) {
+        None => Ok(()),
+        Some(Original { database, .. }) => Err(TestError::Unrestored(format!(
+            "{database} may differ from its copy, which is kept. {}",
+            advice(originals)
+        ))),
+    }
+}
+
 fn wait_until_settled(session: &WriterSession<'_>, originals: &[Original]) {
     let read =
         || Vec::from_iter(originals.iter().map(|it| session.run_once(|on| read_checksums(on, &it.database))));
