@@ -3,6 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 use mysql::prelude::Queryable;
@@ -11,10 +13,10 @@ use serde_json::{Value, json};
 
 use crate::harness::{PlaygroundFixture, TestManifest, borealis_node, members, name_of, query_value, run};
 
-/// A shell function that sends a request and expects a status.
+/// A shell function that sends a request and expects a status. A third argument replaces the method.
 pub(crate) const POST: &str = r#"post() {
   exec 3<>"/dev/tcp/127.0.0.1/${SERVER_URL##*:}"
-  printf 'POST /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=%s\r\n\r\n' "$1" "$COOKIE" >&3
+  printf '%s /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=%s\r\n\r\n' "${3:-POST}" "$1" "$COOKIE" >&3
   read -r _ status _ <&3 && [ "$status" = "$2" ]
 }"#;
 
@@ -183,5 +185,100 @@ fn server_with_one_worker_is_untested_unless_that_is_allowed() {
     assert_eq!((code, &report["coverage"]), (Some(3), &coverage), "{text}");
     assert_eq!(report["untested"]["POST /book/{id}"], "the server did not handle two requests at once");
     let (code, _, text) = test(&cluster, &server, &format!("{options} --allow-untested"), "post book/7 200");
+    assert_eq!(code, Some(0), "{text}");
+}
+
+#[test]
+fn writes_through_functions_ddl_and_xa_are_noticed() {
+    let (cluster, mut admin) = start(TestManifest::single_master());
+    run(&mut admin, "CREATE DATABASE other; CREATE TABLE other.t (n INT)");
+    for (name, table) in [("book", "bookings"), ("elsewhere", "other.t")] {
+        let body = format!("BEGIN INSERT INTO {table} () VALUES (); RETURN 1; END");
+        run(&mut admin, &format!("CREATE FUNCTION {name}() RETURNS INT DETERMINISTIC {body}"));
+    }
+    let database = cluster.address(&cluster.writer());
+    let server = serve(move |path| {
+        Conn::new(database.clone())?.query_drop(match path {
+            "/direct" => "INSERT INTO bookings () VALUES ()",
+            "/function" => "SELECT book()",
+            "/query" => "SELECT book() FROM rooms",
+            "/ddl" => "TRUNCATE carts",
+            "/xa" => {
+                "XA START 'a'; INSERT INTO bookings () VALUES (); XA END 'a'; XA PREPARE 'a'; XA COMMIT 'a'"
+            }
+            "/other_function" => "DO elsewhere()",
+            _ => "TRUNCATE other.t",
+        })?;
+        Ok(200)
+    });
+    let test = |tests: &str| {
+        test(&cluster, &server, "--scenarios=lost-commit --allow-errors --reset-database=app", tests)
+    };
+    let (code, report, text) =
+        test("for path in function query ddl xa direct; do post $path 200 || exit; done");
+    let coverage = json!({"recorded": 5, "tested": 1, "read_only": 0, "untested": 4});
+    assert_eq!((code, &report["coverage"]), (Some(3), &coverage), "{text}");
+    for path in ["other_function", "other_ddl"] {
+        let (code, _, text) = test(&format!("post direct 200 && post {path} 200"));
+        assert!(code == Some(2) && text.contains("also writes the database other"), "{text}");
+    }
+}
+
+#[test]
+fn request_that_may_hide_its_work_is_untested() {
+    let (cluster, mut admin) = start(TestManifest::single_master());
+    run(
+        &mut admin,
+        "CREATE TABLE leases (id INT PRIMARY KEY, expires DATETIME) SELECT 1 AS id, '2020-01-01' AS expires",
+    );
+    let database = cluster.address(&cluster.writer());
+    let server = serve(move |path| {
+        let mut sql = Conn::new(database.clone())?;
+        match path {
+            "/cart" => sql.query_drop("INSERT INTO carts VALUES (1, '')")?,
+            "/book" | "/quick_book" => sql.query_drop("INSERT INTO bookings () VALUES ()")?,
+            "/renew" => sql.query_drop("UPDATE leases SET expires = UTC_TIMESTAMP() + INTERVAL 1 HOUR")?,
+            "/queue" => return Ok(202),
+            "/later" => drop(std::thread::spawn(move || sql.query_drop("DO SLEEP(1); DELETE FROM rooms"))),
+            _ => {}
+        }
+        Ok(200)
+    });
+    let test = |options: &str, tests: &str| {
+        let options = format!("--scenarios=lost-commit --allow-errors --reset-database=app{options}");
+        test(&cluster, &server, &options, &format!("post cart 200 && {tests}"))
+    };
+    let tests =
+        "post quick_book 200 GET && post book 200 && post renew 200 && post queue 202 && post search 200";
+    let (code, report, text) = test("", tests);
+    let untested = Vec::from_iter(report["untested"].as_object().expect("a map").keys().map(String::as_str));
+    assert_eq!(code, Some(3), "{text}");
+    for route in ["POST /book", "POST /renew", "POST /queue"] {
+        assert!(untested.contains(&route) && !untested.contains(&"POST /search"), "{text}");
+    }
+    let (code, report, text) = test(" --compare=leases", "post renew 200");
+    assert_eq!((code, &report["coverage"]["tested"]), (Some(0), &json!(2)), "{text}");
+    let (code, _, text) = test("", "post later 200");
+    assert!(
+        code == Some(3) && text.contains("POST /later: Untested, because it may write long after"),
+        "{text}"
+    );
+}
+
+#[test]
+fn value_that_varies_only_now_and_then_is_no_finding() {
+    let (cluster, _) = start(TestManifest::single_master());
+    let (database, clean_calls) = (cluster.address(&cluster.writer()), AtomicUsize::new(0));
+    let server = serve(move |_| {
+        let mut sql = Conn::new(database.clone())?;
+        let mut book = |room: u8| sql.exec_drop("INSERT INTO bookings (room) VALUES (?)", (room,));
+        // As if by chance, the second room is chosen in each run with a fault, and in one of the later control runs.
+        book(if clean_calls.load(Relaxed) == 6 { 2 } else { 1 })
+            .inspect(|()| _ = clean_calls.fetch_add(1, Relaxed))
+            .or_else(|_| book(2))
+            .map(|()| 200)
+    });
+    let (code, _, text) =
+        test(&cluster, &server, "--scenarios=deadlock --reset-database=app", "post book 200");
     assert_eq!(code, Some(0), "{text}");
 }

@@ -16,6 +16,10 @@ pub(crate) enum Gap {
     OnlyBookkeeping,
     /// The tests have since dropped or altered a table that it has changed.
     AlteredTable,
+    /// It writes through DDL, XA PREPARE, or a stored function of a statement that is not a write.
+    IndirectWrite,
+    /// It has changed nothing in time, but the server has answered 202 or has written soon after.
+    LateWrite,
     NotRepeatable,
     OutOfTime,
     TooManyTransactions,
@@ -70,6 +74,10 @@ impl Tally {
             }
             Conclusion::Skipped(SkipReason::NoOverlap) => return self.add_gap(Gap::NoOverlap),
             Conclusion::Doubt(Doubt::AmbiguousRedirect) => return self.add_gap(Gap::AmbiguousRedirect),
+            // Only this fault shows whether the request notices a lost commit.
+            Conclusion::Doubt(ref doubt) if fault == Fault::LostCommit && *doubt != Doubt::NoEvidence => {
+                return self.add_gap(Gap::NoVerdict);
+            }
             // The serial runs have shown that no interleaving differs from them.
             Conclusion::Skipped(SkipReason::NoRace) => true,
             Conclusion::Skipped(

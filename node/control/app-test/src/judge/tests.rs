@@ -341,11 +341,19 @@ fn request_is_tested_only_if_nothing_is_skipped_and_both_its_faults_and_its_race
         (vec![], vec![], Some(Gap::NotSelected)),
     ] {
         let mut tally = Tally::default();
-        faults.into_iter().for_each(|it| tally.add(Fault::LostCommit, &it.into()));
+        faults.into_iter().for_each(|it| tally.add(Fault::Deadlock, &it.into()));
         races.into_iter().for_each(|it| tally.add(Fault::Race, &it.into()));
         assert_eq!(
             tally.coverage(),
             gap.map_or(Coverage::Tested, |gap| Coverage::Untested { gap, may_write: true })
         );
     }
+}
+
+#[test]
+fn request_is_untested_if_its_lost_commit_cannot_be_judged() {
+    let mut tally = Tally::default();
+    tally.add(Fault::Deadlock, &Conclusion::Passed.into());
+    tally.add(Fault::LostCommit, &Doubt::MayRecordErrors.into());
+    assert_eq!(tally.coverage(), Coverage::Untested { gap: Gap::NoVerdict, may_write: true });
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use mysql::Conn;
-use node_error_codes::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
+use node_error_codes::{ER_BAD_DB_ERROR, ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE};
 use node_setup::sql::{RawRow, SqlError, execute, for_each_row, query, quote_name, quote_text};
 use node_sql_types::schema::TableName;
 
@@ -137,8 +137,15 @@ pub(crate) fn read_again(
 ) -> Result<Data, SqlError> {
     in_snapshot(session, request, |session| {
         let mut tables = before.clone();
-        for (name, table) in tables.iter_mut().filter(|(name, _)| written.contains(name)) {
-            *table = read_rows(session, name, &table.columns)?;
+        for (name, table) in before.iter().filter(|(name, _)| written.contains(name)) {
+            match read_rows(session, name, &table.columns) {
+                Ok(table) => _ = tables.insert(name.clone(), table),
+                // The request has dropped or altered it.
+                Err(SqlError::Server { code: ER_NO_SUCH_TABLE | ER_BAD_FIELD_ERROR, .. }) => {
+                    _ = tables.remove(name)
+                }
+                Err(error) => return Err(error),
+            }
         }
         Ok(tables)
     })

@@ -192,6 +192,24 @@ impl Trace {
         self.steps.iter().flat_map(tables).collect()
     }
 
+    /// Returns whether DDL, XA PREPARE or a stored function has written outside an INSERT, UPDATE or DELETE. No fault
+    /// can be placed at such a write. The trace must have accesses.
+    pub(crate) fn has_indirect_write(&self) -> bool {
+        let mut writing = BTreeSet::new();
+        self.steps.iter().any(|step| match &step.event {
+            TraceEvent::Statement { statement, .. } if statement.verb.is_write() => {
+                writing.insert(step.session);
+                false
+            }
+            TraceEvent::Statement { .. } | TraceEvent::Finished { .. } => {
+                writing.remove(&step.session);
+                false
+            }
+            TraceEvent::Accessed(all) => !writing.contains(&step.session) && all.iter().any(|it| it.is_write),
+            _ => false,
+        })
+    }
+
     pub(crate) fn commit_counts(&self) -> BTreeMap<TransactionKind, usize> {
         let mut counts = BTreeMap::new();
         self.commits().for_each(|commit| *counts.entry(kind_of(commit.writes)).or_default() += 1);

@@ -37,6 +37,10 @@ pub(super) fn describe_gap(gap: Gap) -> &'static str {
             "its writes are taken for bookkeeping. Pass --compare or --ignore with their tables"
         }
         Gap::AlteredTable => "the tests later drop or alter a table that it changes",
+        Gap::IndirectWrite => "it writes through DDL, XA or a stored function, where no fault can be placed",
+        Gap::LateWrite => {
+            "it may write long after its response. Pass --settle with a command that waits for that"
+        }
         Gap::NotRepeatable => "it gives another result when it is sent again, even after the earlier tests",
         Gap::OutOfTime => "--time-limit was reached",
         Gap::TooManyTransactions => "it has more kinds of transaction than --max-transactions",

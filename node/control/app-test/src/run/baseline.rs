@@ -9,7 +9,7 @@ use super::confirm::Confirmed;
 use crate::TestError;
 use crate::observation::controls::{Concurrency, Controls};
 use crate::observation::data::{CheckResult, Column};
-use crate::observation::expected::{CONCURRENT_CONTROLS, Expected, is_named};
+use crate::observation::expected::{CONCURRENT_CONTROLS, Comparison, Expected, is_named};
 use crate::observation::run::{Execution, Run};
 use crate::observation::schedule::{Order, Preemption};
 use crate::observation::trace::Step;
@@ -51,12 +51,15 @@ impl<W: Workload> Baseline<W> {
         Self { workload, plan, controls, confirmed: Confirmed::default(), skips_ids, last_start: began }
     }
 
-    /// Returns how many control runs there must be before a difference is reported.
-    pub(super) fn required_controls(&self) -> usize {
+    /// Returns how many control runs there must be before this difference is reported.
+    pub(super) fn required_controls(&self, comparison: &Comparison) -> usize {
+        let confirmation = self.workload.confirmation();
         if self.controls.is_concurrent() {
             CONCURRENT_CONTROLS
+        } else if comparison.differs_only_in_values() {
+            confirmation.controls_for_values
         } else {
-            self.workload.confirmation().controls
+            confirmation.controls
         }
     }
 

@@ -17,6 +17,8 @@ pub(crate) struct Confirmation {
     /// The number of control runs before a race, and before a difference is reported.
     pub(crate) initial_controls: usize,
     pub(crate) controls: usize,
+    /// The number before a difference only in values is reported. The application may choose one of a few at random.
+    pub(crate) controls_for_values: usize,
     /// Whether each control run starts in another second than the previous one. Otherwise, only the second run does.
     pub(crate) spaces_all_controls: bool,
     /// Whether a finding must occur in every repetition, instead of in one.

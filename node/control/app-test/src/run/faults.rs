@@ -158,7 +158,8 @@ impl<W: Workload> Trial for FaultTrial<'_, '_, W> {
     }
 
     fn add_control(&mut self, verdict: &Verdict) -> Result<bool, TestError> {
-        if !verdict.depends_on_controls() || self.judged_controls >= self.baseline.read().required_controls()
+        if !verdict.depends_on_controls()
+            || self.judged_controls >= self.baseline.read().required_controls(&verdict.comparison)
         {
             return Ok(false);
         }

@@ -228,8 +228,11 @@ impl<W: Workload> Trial for RaceTrial<'_, W> {
         if !(verdict.depends_on_controls() || is_premature) || !is_worse(verdict, self.worst) {
             return Ok(false);
         }
-        let incomplete =
-            self.races.orders.iter_mut().filter(|it| it.controls.runs.len() < it.required_controls());
+        let incomplete = self
+            .races
+            .orders
+            .iter_mut()
+            .filter(|it| it.controls.runs.len() < it.required_controls(&verdict.comparison));
         match incomplete.min_by_key(|baseline| baseline.controls.runs.len()) {
             Some(baseline) => baseline.add_control().map(|()| true),
             None => Ok(false),

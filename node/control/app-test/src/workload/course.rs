@@ -27,6 +27,7 @@ pub(super) fn confirmation(context: &Context<'_>) -> Confirmation {
     Confirmation {
         initial_controls: 2,
         controls: 5,
+        controls_for_values: 5,
         spaces_all_controls: true,
         must_always_recur: false,
         stall_time: context.options.recovery_timeout(),

@@ -26,7 +26,7 @@ use self::process::{ServerProcess, free_address, is_listening};
 use super::command;
 use crate::databases::{DatabaseOptions, Databases};
 use crate::http::Proxy;
-use crate::judge::coverage::Gap;
+use crate::judge::coverage::{Coverage, Gap};
 use crate::observation::changes::Changes;
 use crate::observation::data::{Data, Tables};
 use crate::observation::trace::Polls;
@@ -178,7 +178,13 @@ fn record_and_test(pipeline: &mut Pipeline<'_, '_>, server: &Server<'_>) -> Resu
         if result.is_err() {
             tally.add_gap(Gap::Unfinished);
         }
-        let coverage = if request.tables.is_empty() { replayable.without_work } else { tally.coverage() };
+        let coverage = match request.tables.is_empty() {
+            _ if request.trace.has_indirect_write() => {
+                Coverage::Untested { gap: Gap::IndirectWrite, may_write: true }
+            }
+            true => replayable.without_work,
+            false => tally.coverage(),
+        };
         summary.add_requests(mode, &request.name, coverage, replayable.count);
         if !request.is_read {
             summary.bookkeeping.extend(replayable.bookkeeping.names());

@@ -33,6 +33,7 @@ impl Session {
         let (changed, mut related) = (self.tables_changed_by(ddl)?, self.parents_of_new_keys(ddl)?);
         let view = self.schema_view();
         changed.iter().try_for_each(|name| check_not_template_of_caller(&view, &name.database))?;
+        self.trace_indirect_write(&changed);
         let cluster = self.lock_ddl_targets_in_cluster(ddl, &changed, &related)?;
         related.extend(self.children_of_renamed_tables(ddl)?);
         // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.

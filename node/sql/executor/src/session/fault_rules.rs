@@ -156,7 +156,14 @@ impl Session {
         // A write that a replica refuses is not a match.
         let classified =
             classify(plan).filter(|(event, ..)| *event == FaultEvent::Read || self.store.is_writable());
-        let Some((event, verb, tables)) = classified else { return run(self) };
+        let Some((event, verb, tables)) = classified else {
+            let result = run(self);
+            // A stored function can write for a statement that names no table.
+            if !matches!(plan, Statement::Transaction(_)) {
+                self.trace_accesses(plan);
+            }
+            return result;
+        };
         let matching = self.matching_rules(event, &tables, &[&self.faults.statement]);
         let is_retry = std::mem::take(&mut self.faults.is_statement_retry);
         let follows_write = !self.faults.writes.is_empty() || self.faults.has_unobserved_writes;

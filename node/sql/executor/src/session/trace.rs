@@ -91,7 +91,22 @@ impl Session {
                 ranges: ranges.into_iter().map(to_text).collect(),
             })
         });
-        self.trace(TraceEvent::Accessed(accesses.collect()));
+        let accesses: Vec<Access> = accesses.collect();
+        if !accesses.is_empty() {
+            self.trace(TraceEvent::Accessed(accesses));
+        }
+    }
+
+    /// Reports that DDL or XA PREPARE is about to change these tables, if the test asks for accesses.
+    pub(super) fn trace_indirect_write(&self, tables: &[TableName]) {
+        if self.faults.access_log.is_some() && !tables.is_empty() {
+            let whole = |table: &TableName| Access {
+                table: table.clone(),
+                is_write: true,
+                ranges: vec![(String::new(), None)],
+            };
+            self.trace(TraceEvent::Accessed(tables.iter().map(whole).collect()));
+        }
     }
 
     /// Triggers and foreign keys reach tables that the statement does not name.

@@ -118,6 +118,8 @@ impl Session {
     }
 
     fn prepare_xa_branch(&mut self, xid: &Xid) -> SqlResult<()> {
+        let written = self.faults.writes.iter().flat_map(|write| write.tables.iter().cloned());
+        self.trace_indirect_write(&Vec::from_iter(written));
         let options = self.txn_options();
         let prepared = self.acquire_commit_lock().and_then(|_lock| {
             let txn = self.slot.lock().txn.take().unwrap_or_else(|| self.store.begin(options));

@@ -52,6 +52,10 @@ impl Comparison {
         !self.differences.is_empty()
     }
 
+    pub(crate) fn differs_only_in_values(&self) -> bool {
+        self.differs() && self.groups.iter().all(|(.., added)| *added == 0)
+    }
+
     pub(crate) fn differing_rows(&self) -> usize {
         self.samples.iter().map(|sample| sample.rows.len() + sample.omitted).sum()
     }

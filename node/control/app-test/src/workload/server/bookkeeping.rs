@@ -25,9 +25,12 @@ const NOW: &str = "1";
 pub(super) struct Bookkeeping {
     tables: BTreeSet<TableName>,
     columns: BTreeSet<(TableName, String)>,
+    /// The tables of `--compare`, in which a refreshed time is a change too.
+    compared: BTreeSet<TableName>,
+    knows_only_utc: bool,
 }
 
-fn is_current_time(value: &str, period: &RangeInclusive<Timestamp>) -> bool {
+fn is_current_time(value: &str, period: &RangeInclusive<Timestamp>, knows_only_utc: bool) -> bool {
     let (start, end) =
         (period.start().as_second() - CLOCK_MARGIN_SECONDS, period.end().as_second() + CLOCK_MARGIN_SECONDS);
     let is_unix_time = |number: f64| {
@@ -40,11 +43,19 @@ fn is_current_time(value: &str, period: &RangeInclusive<Timestamp>) -> bool {
         .and_then(|time| time.to_zoned(TimeZone::UTC).ok());
     value.parse().is_ok_and(is_unix_time)
         || local.map(|time| time.timestamp().as_second() - start).is_some_and(|offset| {
-            offset.abs() <= ZONE_SECONDS[1] + end - start && offset.rem_euclid(ZONE_SECONDS[0]) <= end - start
+            let zone = if knows_only_utc { 0 } else { ZONE_SECONDS[1] };
+            offset.abs() <= zone + end - start && offset.rem_euclid(ZONE_SECONDS[0]) <= end - start
         })
 }
 
 impl Bookkeeping {
+    /// Hides only what is certainly no work. The current time of another zone may also be an expiry in one hour.
+    pub(super) fn certain(tables: &Tables, ignored: &[String]) -> Self {
+        let mut bookkeeping = Self { knows_only_utc: true, ..Self::default() };
+        bookkeeping.adjust(tables, &[], ignored);
+        bookkeeping
+    }
+
     /// Adds the tables into which a read-only request or an idle server has inserted, and the columns that it has updated.
     pub(super) fn add(&mut self, changes: &Changes) {
         for (name, table) in &changes.0 {
@@ -66,6 +77,7 @@ impl Bookkeeping {
             |list: &[String], table, column| list.iter().any(|name| is_named(name, table, column));
         for (name, table) in tables {
             if is_listed(compared, name, None) {
+                self.compared.insert(name.clone());
                 self.tables.remove(name);
                 self.columns.retain(|(table, _)| table != name);
             }
@@ -111,9 +123,11 @@ impl Bookkeeping {
                     let had_time = old_value
                         .and_then(Option::as_ref)
                         .is_some_and(|old| old.contains(|it| matches!(it, '1'..='9')));
-                    let is_now = value.as_ref().is_some_and(|value| is_current_time(value, &period));
+                    let is_now =
+                        value.as_ref().is_some_and(|it| is_current_time(it, &period, self.knows_only_utc));
+                    let is_refreshed = is_now && had_time && !self.compared.contains(name);
                     match old_value {
-                        Some(old) if is_ignored(column) || is_now && had_time => value.clone_from(old),
+                        Some(old) if is_ignored(column) || is_refreshed => value.clone_from(old),
                         _ if is_now => *value = Some(if column.is_number() { NOW } else { "now" }.to_owned()),
                         _ => {}
                     }
@@ -143,7 +157,9 @@ mod tests {
             ("2027-01-02", false),
             (&(seconds + 3_600).to_string(), false),
         ] {
-            assert_eq!(is_current_time(value, &(start..=start)), expected, "{value}");
+            assert_eq!(is_current_time(value, &(start..=start), false), expected, "{value}");
+            let is_utc = expected && value != "2027-01-02 15:37:30";
+            assert_eq!(is_current_time(value, &(start..=start), true), is_utc, "{value}");
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
+use hyper::StatusCode;
 use jiff::Timestamp;
 use node_fault_rules::trace::{TraceSettings, TracedStatement, Verb};
 use node_sql_types::schema::TableName;
@@ -18,7 +19,7 @@ use crate::judge::coverage::{Coverage, Gap};
 use crate::links::{Links, with_links};
 use crate::observation::run::{Execution, Exit, Run};
 use crate::observation::schedule::Schedule;
-use crate::observation::trace::{Polls, StepBuilder, Trace};
+use crate::observation::trace::{Commit, Polls, SessionId, StepBuilder, Trace};
 use crate::process::{Process, last_lines};
 use crate::run::activity::{Activity, SETTLE_TIME_MAX};
 use crate::workload::command::shell;
@@ -30,6 +31,8 @@ const QUIET_TIMES: [Duration; 2] = [Duration::from_millis(20), Duration::from_mi
 const IDLE_TIME: Duration = Duration::from_millis(1_200);
 /// A request that is silent for this long lets the next one start.
 const STALL_TIME: Duration = Duration::from_secs(3);
+/// A write that follows a response within this time may belong to its request.
+const LATE_WRITE_TIME: Duration = Duration::from_secs(3);
 /// Up to this many requests are all kept, so that they can form pairs. After that, only those with a new signature are.
 const REPETITIONS_KEPT_MAX: usize = 100;
 /// Each kept request needs copies of the databases.
@@ -54,6 +57,8 @@ pub(super) struct Exchange {
     pub(super) states: [Arc<State>; 2],
     /// How many requests it stands for, including itself.
     pub(super) count: usize,
+    /// Whether the server has answered 202, or has written outside any request soon after this one.
+    pub(super) may_write_later: bool,
 }
 
 /// Requests with the same signature have taken the same path through the same route.
@@ -63,6 +68,7 @@ struct Signature {
     status: (u16, bool),
     writes: BTreeSet<TracedStatement>,
     changed: BTreeSet<TableName>,
+    has_indirect_write: bool,
 }
 
 impl Exchange {
@@ -73,6 +79,7 @@ impl Exchange {
             status: (self.response.status, self.response.is_failure()),
             writes: statements.filter(|statement| statement.verb.is_write()).cloned().collect(),
             changed: self.trace.commits().flat_map(|commit| commit.changed).cloned().collect(),
+            has_indirect_write: self.trace.has_indirect_write(),
         }
     }
 }
@@ -86,6 +93,10 @@ pub(super) struct Recording {
     pub(super) has_replica_reads: bool,
     /// The position of the last exchange with each signature.
     signatures: BTreeMap<Signature, usize>,
+    /// The position of each recent request that has succeeded and is meant to write, with its end.
+    recent_writes: Vec<(usize, Timestamp)>,
+    /// The sessions that have worked for a request, and so are not those of the tests.
+    server_sessions: BTreeSet<SessionId>,
 }
 
 impl Recording {
@@ -93,18 +104,48 @@ impl Recording {
         let has_commit = exchange.trace.commits().next().is_some();
         let has_statement = exchange.trace.steps.iter().any(|step| step.statement().is_some());
         // A refused request has not shown what it would write, and may win a race.
-        let may_race = has_statement && (!exchange.request.is_safe() || exchange.response.is_failure());
-        let (signature, kept) = (exchange.signature(), self.exchanges.len());
+        let may_race = has_statement && exchange.response.is_failure();
+        let is_write = !exchange.request.is_safe() && !exchange.response.is_failure();
+        let (signature, kept, end) = (exchange.signature(), self.exchanges.len(), *exchange.period.end());
+        self.recent_writes.retain(|(_, earlier)| *earlier + LATE_WRITE_TIME > end);
+        self.server_sessions.extend(exchange.trace.steps.iter().map(|step| step.session));
         match self.signatures.get(&signature) {
-            _ if !has_commit && !may_race => self.others.push((exchange.id.name, Coverage::ReadOnly)),
-            Some(index) if kept >= REPETITIONS_KEPT_MAX => self.exchanges[*index].count += 1,
+            _ if !has_commit && signature.has_indirect_write => {
+                self.add_untested(exchange.id.name, Gap::IndirectWrite, true)
+            }
+            _ if !has_commit && !may_race && !is_write => {
+                self.others.push((exchange.id.name, Coverage::ReadOnly))
+            }
+            Some(&index) if kept >= REPETITIONS_KEPT_MAX => {
+                self.recent_writes.extend(is_write.then_some((index, end)));
+                self.exchanges[index].count += 1;
+            }
             _ if kept < KEPT_MAX => {
+                self.recent_writes.extend(is_write.then_some((kept, end)));
                 self.signatures.insert(signature, kept);
                 self.exchanges.push(exchange);
             }
             _ if has_commit => self.add_untested(exchange.id.name, Gap::TooManyKinds, true),
             _ => self.others.push((exchange.id.name, Coverage::ReadOnly)),
         }
+    }
+
+    /// Takes the steps that no request has caused for certain. While the tests run, a new session may be theirs.
+    fn add_between_requests(&mut self, trace: &Trace, polls: &Polls, have_tests_ended: bool) {
+        let is_late_write = |commit: Commit<'_>| {
+            (have_tests_ended || self.server_sessions.contains(&commit.step.session))
+                && commit.writes.iter().any(|write| !polls.contains(write))
+        };
+        if trace.commits().any(is_late_write) {
+            self.recent_writes.iter().for_each(|(index, _)| self.exchanges[*index].may_write_later = true);
+        }
+    }
+
+    /// Returns until when a request that has written nothing may still do so.
+    fn late_write_deadline(&self) -> Option<Timestamp> {
+        let mut recent = self.recent_writes.iter().rev();
+        let (_, end) = recent.find(|(index, _)| self.exchanges[*index].trace.commits().next().is_none())?;
+        Some(*end + LATE_WRITE_TIME)
     }
 
     fn add_untested(&mut self, name: String, gap: Gap, may_write: bool) {
@@ -176,17 +217,19 @@ pub(super) fn watch_idle_server(server: &Server<'_>) -> Result<(Polls, [Arc<Stat
 pub(super) fn record(server: &Server<'_>, initial: &Arc<State>) -> Result<Recording, TestError> {
     with_recorder(server, Duration::ZERO, |recorder| {
         recorder.state = Some(initial.clone());
+        let polls = server.polls.get().cloned().unwrap_or_default();
         let (mut tests, mut recording) = (recorder.start_tests()?, Recording::default());
         let exit = loop {
-            let (id, arrival) = match recorder.next_request(&mut tests)? {
+            let next = recorder.next_request(&mut tests)?;
+            recording.add_between_requests(&recorder.take_trace()?, &polls, false);
+            let (id, arrival) = match next {
                 Ok(next) => next,
                 Err(exit) => break exit,
             };
             let (request, obstacle, before) = (arrival.request.clone(), arrival.obstacle, recorder.save()?);
             let started_at = Timestamp::now();
             let (answer, deferral) = recorder.forward(arrival)?;
-            let trace = std::mem::take(&mut recorder.trace);
-            server.databases.require_covered(&trace.written_tables())?;
+            let trace = recorder.take_trace()?;
             let states = [before, recorder.save()?];
             recording.has_replica_reads |= trace.steps.iter().any(|step| step.is_on_replica());
             let gap = match (obstacle, answer.as_ref().map(|answer| answer.response.clone())) {
@@ -198,6 +241,7 @@ pub(super) fn record(server: &Server<'_>, initial: &Arc<State>) -> Result<Record
                     recording.add(Exchange {
                         id,
                         request,
+                        may_write_later: response.status == StatusCode::ACCEPTED,
                         response,
                         trace,
                         period,
@@ -211,6 +255,10 @@ pub(super) fn record(server: &Server<'_>, initial: &Arc<State>) -> Result<Record
             let may_write = !request.is_safe() || request.is_upgrade() || trace.commits().next().is_some();
             recording.add_untested(id.name, gap, may_write);
         };
+        while recording.late_write_deadline().is_some_and(|deadline| Timestamp::now() < deadline) {
+            recorder.follow()?;
+        }
+        recording.add_between_requests(&recorder.take_trace()?, &polls, true);
         for (name, reason) in server.proxy.refusals() {
             recording.add_untested(name.to_owned(), Gap::Obstacle(reason), true);
         }
@@ -295,6 +343,13 @@ impl Recorder<'_, '_> {
         }
         self.waiting.extend(self.arrivals.try_iter());
         Ok(())
+    }
+
+    /// Returns the steps since the last call. It fails if one of them has written a database that no reset covers.
+    fn take_trace(&mut self) -> Result<Trace, TestError> {
+        let trace = std::mem::take(&mut self.trace);
+        self.state.take_if(|_| trace.has_indirect_write());
+        self.server.databases.require_covered(&trace.written_tables()).map(|()| trace)
     }
 
     /// The time that this takes does not count against the tests.
@@ -395,6 +450,7 @@ mod tests {
                 deferral: None,
                 states: Default::default(),
                 count: 1,
+                may_write_later: false,
             });
         };
         add("GET", "list", "read");

@@ -240,6 +240,7 @@ impl Workload for Replay<'_> {
         Confirmation {
             initial_controls: 1,
             controls: 3,
+            controls_for_values: 10,
             spaces_all_controls: false,
             must_always_recur: true,
             stall_time: STALL_TIME.min(self.context().options.recovery_timeout()),

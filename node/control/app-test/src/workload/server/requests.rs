@@ -1,6 +1,6 @@
 //! Finds out what each recorded request has changed, apart from bookkeeping, and what is needed to send it again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +42,17 @@ fn statements(trace: &Trace) -> BTreeSet<&TracedStatement> {
     trace.steps.iter().filter_map(|step| step.statement()).collect()
 }
 
+/// Returns the statements that several routes issue. Those of one route may be its work, even if it uses `GET`.
+fn shared_statements<'a>(exchanges: impl Iterator<Item = &'a Exchange>) -> BTreeSet<&'a TracedStatement> {
+    let mut routes = BTreeMap::<_, BTreeSet<_>>::new();
+    for exchange in exchanges {
+        for statement in statements(&exchange.trace) {
+            routes.entry(statement).or_default().insert(&exchange.id.name);
+        }
+    }
+    routes.into_iter().filter(|(_, names)| names.len() > 1).map(|(statement, _)| statement).collect()
+}
+
 /// A parameter that has not been recognized gives one route several names.
 fn may_share_route(one: &Exchange, other: &Exchange) -> bool {
     one.id.name == other.id.name
@@ -71,25 +82,25 @@ pub(super) fn analyze(
     let is_read = |exchange: &Exchange| uses_methods && exchange.request.is_safe();
     let reads = exchanges.iter().enumerate().filter(|(_, exchange)| is_read(exchange));
     let reads = Vec::from_iter(reads.map(|(index, exchange)| (exchange, changes(index, None))));
-    let mut common = BTreeSet::from_iter(reads.iter().flat_map(|(exchange, _)| statements(&exchange.trace)));
+    let mut common = shared_statements(reads.iter().map(|(exchange, _)| *exchange));
     common.extend(server.polls.get().into_iter().flatten());
-    let mut ignored = Bookkeeping::default();
-    ignored.adjust(definitions, &[], &options.ignore);
+    let certain = Bookkeeping::certain(definitions, &options.ignore);
     let mut details = Vec::new();
     for (index, exchange) in exchanges.iter().enumerate() {
         let mut bookkeeping = idle.clone();
         let others = reads.iter().filter(|(other, _)| !may_share_route(exchange, other));
         others.for_each(|(_, changes)| bookkeeping.add(changes));
         bookkeeping.adjust(definitions, &options.server.compare, &options.ignore);
-        // A write that neither a reading request nor the idle server issues may be work, wherever it goes.
-        let hidden = changes(index, Some(&ignored)).changed_tables();
+        // A write that neither several reading routes nor the idle server issue may be work, wherever it goes.
+        let hidden = changes(index, Some(&certain)).changed_tables();
         let mut own =
             statements(&exchange.trace).into_iter().filter(|it| it.verb.is_write() && !common.contains(it));
         let may_hide_work = !exchange.response.is_failure()
             && own.any(|write| write.tables.iter().any(|it| hidden.contains(it)));
         let mut changed = exchange.trace.commits().flat_map(|commit| commit.changed);
         let gap = match changed.all(|name| tables[index][1].contains_key(name)) {
-            true => may_hide_work.then_some(Gap::OnlyBookkeeping),
+            true if may_hide_work => Some(Gap::OnlyBookkeeping),
+            true => exchange.may_write_later.then_some(Gap::LateWrite),
             false => Some(Gap::AlteredTable),
         };
         let work = changes(index, Some(&bookkeeping)).changed_tables();
