@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The parameter with which a cluster opts in.
 pub const OPT_IN_PARAMETER: &str = "borealis_application_tests";
 /// An instance refuses a test that has another version of these messages.
-pub const TRACE_VERSION: u32 = 2;
+pub const TRACE_VERSION: u32 = 3;
 /// A trace ends this long after its last request.
 pub const TRACE_LEASE: Duration = Duration::from_secs(10);
 
@@ -40,6 +40,8 @@ pub enum TraceRequest {
     },
     /// Makes this writer of a multi-master cluster the target of [`TraceSettings::forwarding`].
     AcceptForwarding,
+    /// Returns the ID of each connection that waits for a row lock or a metadata lock.
+    ListLockWaits,
     Stop,
 }
 
@@ -126,7 +128,7 @@ pub enum TraceEvent {
         /// The comment in which a framework names the statement's source.
         comment: Option<String>,
     },
-    /// The session's statement has ended, with or without an error.
+    /// The keys that the session's statement has used, once it has ended with or without an error.
     Accessed(Vec<Access>),
     /// A transaction with changes is about to commit.
     Commit,

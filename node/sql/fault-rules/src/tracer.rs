@@ -117,7 +117,7 @@ impl Tracer {
             TraceRequest::Resume { sequence, action } => {
                 trace.held.entry(sequence).and_modify(|decision| *decision = Some(action));
             }
-            TraceRequest::AcceptForwarding => {}
+            TraceRequest::AcceptForwarding | TraceRequest::ListLockWaits => {}
             TraceRequest::Stop => state.trace = None,
             TraceRequest::Poll { acknowledged, wait } => {
                 trace.records.retain(|record| record.sequence > acknowledged);

@@ -48,6 +48,7 @@ impl Session {
         }
         let lag = self.tracer().replica_lag();
         let accepts_forwarding = matches!(command.request, TraceRequest::AcceptForwarding);
+        let lists_lock_waits = matches!(command.request, TraceRequest::ListLockWaits);
         // A test may just have reset the data on another writer.
         if instance.host.multi_master() && matches!(command.request, TraceRequest::Attach(_)) {
             self.store.wait_for_acknowledged_commits(&self.interrupt.kill.flag())?;
@@ -66,7 +67,17 @@ impl Session {
         for record in records {
             sink.row(&[Value::Text(serde_json::to_string(&record).expect("a record serializes to JSON"))])?;
         }
+        for connection in if lists_lock_waits { self.blocked_connections() } else { Vec::new() } {
+            sink.row(&[Value::Text(connection.to_string())])?;
+        }
         Ok(())
+    }
+
+    fn blocked_connections(&self) -> Vec<u64> {
+        let transactions = self.schema_view().open_transactions().into_iter();
+        let blocked = transactions.filter(|it| it.locks.iter().any(|lock| !lock.granted));
+        let on_tables = self.context.instance.coordination.table_locks.wait_states().into_keys();
+        blocked.map(|it| it.connection).chain(on_tables).collect()
     }
 
     fn record_event(&self, event: TraceEvent, is_held: impl FnOnce(&TraceSettings) -> bool) -> Option<u64> {
