@@ -95,10 +95,13 @@ def check_ledger(program: str, mode: str, scenarios: str, problem: str) -> bool:
 
 
 def check_server(variant: str, mode: str, expected: set[str]) -> bool:
+    """The fixed multi-master server locks a directory, so its copies cannot start."""
     began, program = time.monotonic(), [sys.executable, "server.py"]
-    options = ["--init", "server.sql", "--mode", mode, "--serve", shlex.join([*program, "serve", variant])]
-    options += ["--scenarios", "race,conflict"] if mode == "multi-master" else []
+    options = ["--init", "server.sql", "--mode", mode]
+    options += ["--scenarios", "race,conflict", "--jobs", "2"] if mode == "multi-master" else []
+    has_lock = (variant, mode) == ("fixed", "multi-master")
     with tempfile.TemporaryDirectory() as kept:
+        options += ["--serve", shlex.join(["flock", "-n", kept] * has_lock + [*program, "serve", variant])]
         options += ["--recovery-timeout", "5", "--keep", kept, "-o", "json", "--", *program, "test", variant]
         run = subprocess.run(
             [NODE, "playground", "test", *options], cwd=HERE, capture_output=True, text=True, check=False
@@ -108,6 +111,8 @@ def check_server(variant: str, mode: str, expected: set[str]) -> bool:
     found = {f"{one['problem']}: {one['request']}" for one in results if one["problem"]}
     is_right = (run.returncode, found) == (int(bool(expected)), expected) and all(one["judged"] for one in results)
     is_right &= bool(json.loads(run.stdout)["coverage"] == SERVER_COVERAGE)
+    is_right &= ("No further scenarios run in parallel" if has_lock else "Copy 1 of the server") in run.stderr
+    is_right &= {one["problem"] for one in results if one["advice"]} <= {"applied-twice-on-retry", "missing-timeout"}
     is_right &= not any("token-of-the-customer" in text for text in texts)
     print(
         f"{'ok' if is_right else 'FAIL':6}{variant} server, {mode}: {len(results)} scenarios in {time.monotonic() - began:.0f} s"

@@ -45,6 +45,7 @@ mod released_data;
 mod replication;
 mod row_locks;
 mod serializable;
+mod server_suites;
 mod server_test;
 mod single_master;
 mod snapshots;

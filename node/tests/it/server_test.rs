@@ -56,13 +56,23 @@ fn answer(database: OptsBuilder, path: &str) -> mysql::Result<u16> {
 
 /// Serves requests until the test's process ends, and returns its URL.
 pub(crate) fn serve(answer: impl Fn(&str) -> mysql::Result<u16> + Send + Sync + 'static) -> String {
+    serve_with_cookies(move |path, _| Ok((answer(path)?, None)))
+}
+
+/// `answer` also gets the value of the client's cookie, and may return a new one.
+pub(crate) fn serve_with_cookies(
+    answer: impl Fn(&str, &str) -> mysql::Result<(u16, Option<String>)> + Send + Sync + 'static,
+) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let handle = Arc::new(move |mut stream: TcpStream| {
         let lines = BufReader::new(&stream).lines().map_while(Result::ok);
         let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
         if let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) {
-            _ = write!(stream, "HTTP/1.1 {} -\r\nContent-Length: 0\r\n\r\n", answer(path).unwrap_or(500));
+            let cookie = head.iter().find_map(|line| line.strip_prefix("Cookie: id="));
+            let (status, cookie) = answer(path, cookie.unwrap_or_default()).unwrap_or((500, None));
+            let header = cookie.map(|value| format!("Set-Cookie: id={value}\r\n")).unwrap_or_default();
+            _ = write!(stream, "HTTP/1.1 {status} -\r\n{header}Content-Length: 0\r\n\r\n");
         }
     });
     std::thread::spawn(move || {
@@ -73,7 +83,7 @@ pub(crate) fn serve(answer: impl Fn(&str) -> mysql::Result<u16> + Send + Sync + 
     url
 }
 
-fn start(manifest: TestManifest) -> (PlaygroundFixture, Conn) {
+pub(crate) fn start(manifest: TestManifest) -> (PlaygroundFixture, Conn) {
     let cluster = PlaygroundFixture::up(&TestManifest { storage: 3, instances: 2, ..manifest }, &[]);
     for instance in members(&cluster.status(), "instances") {
         run(&mut cluster.connect(&name_of(instance)), "SET GLOBAL borealis_application_tests = ON");
@@ -86,7 +96,7 @@ fn start(manifest: TestManifest) -> (PlaygroundFixture, Conn) {
 }
 
 /// Returns the exit code, the report, and all output.
-fn test(
+pub(crate) fn test(
     cluster: &PlaygroundFixture,
     server: &str,
     options: &str,
@@ -108,7 +118,7 @@ fn test(
     (output.status.code(), serde_json::from_slice(&output.stdout).expect("a JSON report"), text)
 }
 
-fn findings(report: &Value, keys: &[&str]) -> Value {
+pub(crate) fn findings(report: &Value, keys: &[&str]) -> Value {
     let findings = members(report, "scenarios").filter(|one| !one["problem"].is_null());
     findings.map(|one| Value::from_iter(keys.iter().map(|key| one[key].clone()))).collect()
 }
@@ -123,8 +133,8 @@ fn races_are_found_on_one_writer_and_on_two_and_the_data_is_restored() {
         "post cart/1 200 && post redeem/1 200 && post cart/2 200 && post redeem/2 409 && post book/7 200";
     let (code, report, text) = test(&cluster, &server, "--scenarios=race --reset-database=app", tests);
     let expected = json!([
-        ["POST /redeem/{id} with a later one", "pay.py:7", false],
-        ["POST /book/{id} with itself", null, true]
+        ["POST /book/{id} with itself", null, true],
+        ["POST /redeem/{id} with a later one", "pay.py:7", false]
     ]);
     assert_eq!(
         (code, findings(&report, &["request", "source", "needs_several_writers"])),
@@ -139,7 +149,7 @@ fn races_are_found_on_one_writer_and_on_two_and_the_data_is_restored() {
 }
 
 #[test]
-fn dead_connection_and_forgotten_retry_are_errors_and_nothing_is_reset_without_consent() {
+fn dead_connection_and_forgotten_retry_are_advice_and_nothing_is_reset_without_consent() {
     let (cluster, _) = start(TestManifest::single_master());
     let (database, pool) = (cluster.address(&cluster.writer()), Mutex::new(None));
     let server = serve(move |path| {
@@ -156,8 +166,9 @@ fn dead_connection_and_forgotten_retry_are_errors_and_nothing_is_reset_without_c
     });
     let test = |options| test(&cluster, &server, options, "post cart 200 && post book 200");
     let (code, report, text) = test("--scenarios=deadlock,idle-disconnect --reset-database=app");
-    let expected = json!([["POST /cart", "dead-connection"], ["POST /book", "unhandled-error"]]);
-    assert_eq!((code, findings(&report, &["request", "problem"])), (Some(1), expected), "{text}");
+    let expected = json!([["POST /cart", "dead-connection", true], ["POST /book", "unhandled-error", true]]);
+    assert_eq!((code, findings(&report, &["request", "problem", "advice"])), (Some(0), expected), "{text}");
+    assert_eq!(test("--scenarios=idle-disconnect --fail-on-advice --reset-database=app").0, Some(1));
 
     let assert_refused = |options, message| {
         let (code, _, text) = test(options);

@@ -9,9 +9,10 @@ use clap::{Args, ValueEnum, value_parser};
 
 use crate::Address;
 use crate::plan::faults::Fault;
+use crate::plan::tasks::Shard;
 
-/// Leaves time for the last scenario within five minutes.
-const SERVER_TIME_LIMIT_SECONDS: u32 = 260;
+/// Leaves time for the last scenario within ten minutes.
+const SERVER_TIME_LIMIT_SECONDS: u32 = 560;
 
 #[derive(Args, Debug)]
 pub struct TestOptions {
@@ -50,7 +51,7 @@ pub struct TestOptions {
     /// How many kinds of transaction to test, starting with the most frequent.
     #[arg(long, value_name = "N", default_value_t = 20)]
     pub(crate) max_transactions: usize,
-    /// Start no scenario after this time. The report lists the skipped ones. Default: 260 for a server.
+    /// Start no scenario after this time. The report lists the skipped ones. Default: 560 for a server.
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u32).range(1..))]
     time_limit: Option<u32>,
     /// How long the program may take to recover from a fault or to give up a hung connection.
@@ -62,6 +63,9 @@ pub struct TestOptions {
     /// Also write the report to this file, as JUnit XML.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
+    /// Also write the report to this file, as one HTML page.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) html: Option<PathBuf>,
     /// Save the output, the statements and the changed rows of each finding in this directory.
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) keep: Option<PathBuf>,
@@ -88,6 +92,15 @@ pub(crate) struct ServerOptions {
     /// Accept that some writing requests are untested. Otherwise, a test without findings then exits with 3.
     #[arg(long, requires = "has_server")]
     pub(crate) allow_untested: bool,
+    /// Let advice, such as a missing timeout or idempotency key, fail the test too.
+    #[arg(long, requires = "has_server")]
+    pub(crate) fail_on_advice: bool,
+    /// File that remembers earlier tests. Changed requests then run first, then earlier findings, then the oldest results.
+    #[arg(long, value_name = "FILE", requires = "has_server", conflicts_with = "only")]
+    pub(crate) state: Option<PathBuf>,
+    /// Test only the routes of job K out of N.
+    #[arg(long, value_name = "K/N", requires = "has_server", conflicts_with_all = ["only", "write_accepted"])]
+    pub(crate) shard: Option<Shard>,
 }
 
 fn parse_server_url(text: &str) -> Result<Address, &'static str> {
@@ -144,6 +157,24 @@ impl TestOptions {
 
     pub(crate) fn selects(&self, fault: Fault) -> bool {
         fault.is_selected(&self.scenarios)
+    }
+
+    /// Returns a text that changes with the options that decide a server's verdicts.
+    pub(crate) fn verdict_settings(&self) -> String {
+        let ServerOptions { compare, settle, fail_on_advice, .. } = &self.server;
+        let Self { checks, ignore, scenarios, allow_errors, max_transactions, recovery_timeout, .. } = self;
+        let options = (
+            compare,
+            settle.is_some(),
+            fail_on_advice,
+            checks,
+            ignore,
+            scenarios,
+            allow_errors,
+            max_transactions,
+            recovery_timeout,
+        );
+        format!("{} {options:?}", env!("CARGO_PKG_VERSION"))
     }
 
     /// Returns whether a selected scenario needs the binary log. The control runs then have it too.

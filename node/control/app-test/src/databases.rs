@@ -26,6 +26,9 @@ use crate::observation::data::{self, Data, DataRequest, Tables};
 use crate::output::print_notice;
 use crate::{Cluster, Interruption, TestError, error_chain};
 
+/// Each copy of a cluster numbers its own states from a multiple of this.
+const STATES_PER_CLUSTER: usize = 10_000_000;
+
 #[cfg_attr(test, derive(Default))]
 pub(crate) struct State {
     number: usize,
@@ -177,6 +180,28 @@ impl<'a> Databases<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the databases of a copy of the temporary cluster, in which the states saved so far exist too.
+    pub(crate) fn of_copy<'c>(
+        &self,
+        cluster: &'c dyn Cluster,
+        number: usize,
+        interruption: &Interruption,
+    ) -> Databases<'c> {
+        let session = WriterSession::of_cluster(cluster, interruption);
+        session.set_clients(&self.names, None);
+        Databases {
+            names: self.names.clone(),
+            session,
+            owner: self.owner.clone(),
+            default_database: self.default_database.clone(),
+            checks: self.checks.clone(),
+            states: Mutex::default(),
+            saves: AtomicUsize::new(number * STATES_PER_CLUSTER),
+            unanswered_requests: AtomicUsize::new(0),
+            uncovered: Mutex::default(),
+        }
     }
 
     /// `drain` waits for the requests that the server has received, and returns how many it has not answered.

@@ -13,6 +13,7 @@
 
 mod args;
 mod databases;
+mod history;
 mod http;
 mod interruption;
 mod judge;
@@ -46,8 +47,8 @@ pub use crate::session::Test;
 pub enum TestError {
     #[error("the test has findings")]
     Failed,
-    #[error("some writing requests are untested. To accept that, pass --allow-untested")]
-    Incomplete,
+    #[error("{0}. To accept that, pass --allow-untested")]
+    Incomplete(&'static str),
     #[error("the test was interrupted; its faults and processes have ended")]
     Interrupted,
     #[error("{0}")]
@@ -69,7 +70,7 @@ impl TestError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Failed => 1,
-            Self::Incomplete => 3,
+            Self::Incomplete(_) => 3,
             Self::Interrupted => 130,
             _ => 2,
         }

@@ -1,7 +1,7 @@
 //! The test's connections to the instances. For each instance, a thread polls the trace, and a second connection
 //! carries the requests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,7 @@ use node_fault_rules::trace::{
 };
 use node_locks::Mutex;
 use node_setup::sql::{SqlError, query, query_row, quote_text};
+use serde::de::DeserializeOwned;
 
 use crate::{Cluster, Interruption, TestError};
 
@@ -38,6 +39,14 @@ struct Shared<'a> {
 
 impl Shared<'_> {
     fn send(&self, session: &mut Conn, request: TraceRequest) -> Result<Vec<TraceRecord>, SqlError> {
+        self.ask(session, request)
+    }
+
+    fn ask<T: DeserializeOwned>(
+        &self,
+        session: &mut Conn,
+        request: TraceRequest,
+    ) -> Result<Vec<T>, SqlError> {
         let command = TraceCommand { version: TRACE_VERSION, token: self.token, request };
         let text = serde_json::to_string(&command).expect("a request serializes to JSON");
         let parse = |[row]: [String; 1]| {
@@ -81,6 +90,10 @@ pub(crate) struct Links<'a> {
     events: Receiver<(usize, LinkEvent)>,
     sessions: Vec<Option<Conn>>,
     attached: BTreeSet<usize>,
+    /// The records that have arrived and that nobody has taken yet.
+    unread: VecDeque<(usize, TraceRecord)>,
+    /// The sequence number of each instance's last record. A record can arrive on both connections.
+    sequences: Vec<u64>,
 }
 
 /// Traces all instances while `work` runs. Also returns the records that `work` has not read.
@@ -105,7 +118,8 @@ pub(crate) fn with_links<T>(
     };
     let (sender, events) = channel();
     let sessions = (0..count).map(|_| None).collect();
-    let mut links = Links { shared: &shared, events, sessions, attached: BTreeSet::new() };
+    let (attached, unread, sequences) = (BTreeSet::new(), VecDeque::new(), vec![0; count]);
+    let mut links = Links { shared: &shared, events, sessions, attached, unread, sequences };
     let result = std::thread::scope(|scope| {
         for instance in 0..count {
             let (shared, sender) = (&shared, sender.clone());
@@ -150,14 +164,47 @@ impl Links<'_> {
         Ok(())
     }
 
-    pub(crate) fn next(&mut self, timeout: Duration) -> Option<(usize, TraceRecord)> {
-        loop {
-            match self.events.recv_timeout(timeout).ok()? {
-                (instance, LinkEvent::Record(record)) => return Some((instance, record)),
-                (instance, LinkEvent::Attached) => self.attached.insert(instance),
-                (instance, LinkEvent::Lost(_)) => self.attached.remove(&instance),
-            };
+    fn receive(&mut self, (instance, event): (usize, LinkEvent)) {
+        match event {
+            LinkEvent::Record(record) if record.sequence > self.sequences[instance] => {
+                self.sequences[instance] = record.sequence;
+                self.unread.push_back((instance, record));
+            }
+            LinkEvent::Record(_) => {}
+            LinkEvent::Attached => _ = self.attached.insert(instance),
+            LinkEvent::Lost(_) => _ = self.attached.remove(&instance),
         }
+    }
+
+    pub(crate) fn next(&mut self, timeout: Duration) -> Option<(usize, TraceRecord)> {
+        while self.unread.is_empty() {
+            self.receive(self.events.recv_timeout(timeout).ok()?);
+        }
+        self.unread.pop_front()
+    }
+
+    /// Returns whether [`Self::next`] has returned everything that the instances have recorded until now. On a busy
+    /// host, silence alone does not show that.
+    pub(crate) fn has_caught_up(&mut self) -> bool {
+        for instance in self.attached.clone() {
+            let (shared, poll) = (self.shared, TraceRequest::Poll { acknowledged: 0, wait: Duration::ZERO });
+            let pending = self.with_session(instance, |session| shared.send(session, poll.clone()));
+            // The instance has dropped the earlier records only after they were put into the channel.
+            while let Ok(event) = self.events.try_recv() {
+                self.receive(event);
+            }
+            for record in pending.unwrap_or_default() {
+                self.receive((instance, LinkEvent::Record(record)));
+            }
+        }
+        self.unread.is_empty()
+    }
+
+    /// Returns whether any connection of this instance waits for a lock.
+    pub(crate) fn has_lock_wait(&mut self, instance: usize) -> bool {
+        let shared = self.shared;
+        self.with_session(instance, |session| shared.ask::<u64>(session, TraceRequest::ListLockWaits))
+            .is_ok_and(|connections| !connections.is_empty())
     }
 
     pub(crate) fn is_attached(&self, instance: usize) -> bool {

@@ -53,6 +53,14 @@ pub(crate) fn write_xml(path: &Path, document: &str) -> io::Result<()> {
     std::fs::write(path, redact_xml(document, redact))
 }
 
+/// The template must have no text of the test, and every value that it prints is escaped.
+pub(crate) fn write_html(path: &Path, template: &str, values: &impl Serialize) -> io::Result<()> {
+    let values: serde_json::Value =
+        serde_json::from_str(&redact_json(&serde_json::to_string(values)?, redact))?;
+    let page = minijinja::Environment::new().render_named_str("report.html", template, values);
+    std::fs::write(path, page.map_err(io::Error::other)?)
+}
+
 /// Returns an error that the caller may print.
 pub(crate) fn redact_error(error: TestError) -> TestError {
     let text = error_chain(&error);

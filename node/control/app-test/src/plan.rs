@@ -1,14 +1,16 @@
 //! Turns control runs into scenarios. It runs nothing.
 //!
 //! [`faults`] has the table of faults, [`scenarios`] aims them at a run, [`races`] chooses where an operation is held,
-//! and [`requests`] chooses among the requests of a recording.
+//! and [`requests`] and [`pairs`] choose among the requests of a recording. [`tasks`] orders a server's test.
 
 pub(crate) mod faults;
 pub(crate) mod label;
+pub(crate) mod pairs;
 pub(crate) mod races;
 pub(crate) mod requests;
 mod rule;
 pub(crate) mod scenarios;
+pub(crate) mod tasks;
 
 use std::time::Duration;
 
@@ -32,6 +34,8 @@ pub(crate) struct Contract<'a> {
     pub(crate) outlives_run: bool,
     /// A repetition of the operation may succeed without a further effect.
     pub(crate) is_idempotent: bool,
+    /// The operation names itself, so that the application can recognize its repetition.
+    pub(crate) has_idempotency_key: bool,
     /// A run includes the jobs that it has queued.
     pub(crate) runs_jobs: bool,
     /// The client has a session, in which the application can leave a message for the next operation.
@@ -82,6 +86,8 @@ pub(crate) enum SkipReason {
     /// The second operation did not start while the first was held.
     NoOverlap,
     ExpiredRequest,
+    /// The scenario is judged by tests that fail without it too.
+    FailingTests,
 }
 
 #[derive(Clone)]

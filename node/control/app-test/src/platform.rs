@@ -38,6 +38,10 @@ pub trait Cluster: Sync {
     /// Crashes an instance, and keeps it down until [`Self::bring_back`].
     fn take_down(&self, instance: &str) -> Result<(), TestError>;
     fn bring_back(&self, instance: &str) -> Result<(), TestError>;
+    /// Starts another cluster with the present data. Only a temporary cluster is asked to. The calling thread outlives it.
+    fn open_copy(&self) -> Result<Box<dyn Cluster + '_>, TestError> {
+        Err(TestError::Untestable("this cluster cannot be copied".into()))
+    }
     /// Advances a blue/green switchover to its next stage. Only a temporary cluster is asked to.
     fn switch_over(&self, _stage: SwitchoverStage) -> Result<(), TestError> {
         Err(TestError::Untestable("this cluster does not support the blue-green scenario".into()))

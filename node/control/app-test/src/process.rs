@@ -2,10 +2,10 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
 use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use tempfile::NamedTempFile;
 
 use crate::observation::run::Exit;
 use crate::{Cluster, TestError, watchdog};
@@ -34,14 +34,19 @@ impl Process {
     }
 }
 
-pub(crate) fn last_lines(output: &NamedTempFile) -> Vec<String> {
+pub(crate) fn last_lines(output: impl AsRef<Path>) -> Vec<String> {
     let mut bytes = Vec::new();
     // Missing output changes no verdict.
-    _ = output.reopen().and_then(|mut file| {
+    _ = File::open(output).and_then(|mut file| {
         file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
         file.read_to_end(&mut bytes)
     });
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(OUTPUT_LINES)..].iter().map(|line| (*line).to_owned()).collect()
+}
+
+/// Returns the last lines for the end of an error, each after a line break.
+pub(crate) fn quote_output(output: impl AsRef<Path>) -> String {
+    last_lines(output).iter().map(|line| format!("\n  {line}")).collect()
 }

@@ -1,7 +1,8 @@
-//! The report of a test: for a terminal, as JSON and as JUnit XML. It is the only module that words a result.
+//! The report of a test: for a terminal, as JSON, as JUnit XML and as HTML. It is the only module that words a result.
 
 mod accepted;
 mod coverage;
+mod html;
 mod interleaving;
 mod junit;
 mod messages;
@@ -15,6 +16,7 @@ mod tests;
 mod titles;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -57,7 +59,7 @@ impl<'a> Report<'a> {
             error: Some("the test did not finish".to_owned()),
         };
         // This finds a wrong path early, and replaces the result of an earlier test.
-        report.write_junit().map(|()| report)
+        report.write_files().map(|()| report)
     }
 
     pub(crate) fn read_accepted(&mut self) -> Result<(), TestError> {
@@ -122,6 +124,21 @@ impl<'a> Report<'a> {
         details.iter().for_each(|line| self.print(&format!("         {line}")));
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.scenarios.len()
+    }
+
+    /// Returns whether any of the results at these positions fails the test.
+    pub(crate) fn has_failure(&self, positions: Range<usize>) -> bool {
+        self.scenarios[positions].iter().any(ScenarioResult::is_failure)
+    }
+
+    /// Puts the results from `start` on into the order of these ranges, which must cover them.
+    pub(crate) fn reorder(&mut self, start: usize, ranges: impl Iterator<Item = Range<usize>>) {
+        let mut results = Vec::from_iter(self.scenarios.drain(start..).map(Some));
+        self.scenarios.extend(ranges.flatten().filter_map(|position| results[position - start].take()));
+    }
+
     fn count(&self, matches: impl Fn(&ScenarioResult) -> bool) -> usize {
         self.scenarios.iter().filter(|result| matches(result)).count()
     }
@@ -134,9 +151,11 @@ impl<'a> Report<'a> {
         self.accepted.describe_unused(&self.scenarios).iter().for_each(|line| self.print(line));
         let [failed, errors, passed, skipped, undecided] =
             [Outcome::Failed, Outcome::Error, Outcome::Passed, Outcome::NotExercised, Outcome::CannotJudge]
-                .map(|outcome| self.count(|result| result.outcome == outcome));
+                .map(|outcome| self.count(|result| result.outcome == outcome && !result.advice));
+        let advice = self.count(|result| result.advice);
+        let advice = if advice > 0 { format!(" {advice} gave advice,") } else { String::new() };
         let undecided = if undecided > 0 { format!(", {undecided} cannot be judged") } else { String::new() };
-        self.print(&format!("\n{failed} failed, {errors} ended with an error, {passed} passed, {skipped} not exercised{undecided}"));
+        self.print(&format!("\n{failed} failed, {errors} ended with an error,{advice} {passed} passed, {skipped} not exercised{undecided}"));
         for (text, count) in [
             ("Accepted findings", self.count(|result| result.accepted)),
             (
@@ -161,6 +180,9 @@ impl<'a> Report<'a> {
                 "--only {id} names no scenario of this program, in this mode and with these options. An ID changes with its transaction's statements, so after a fix, run without --only"
             ),
             None if self.count(|result| result.judged || result.is_failure()) > 0 => return Ok(()),
+            None if self.server.as_ref().is_some_and(|it| it.coverage.leaves_all_to_other_shards()) => {
+                return Ok(());
+            }
             None if self.count(|result| result.outcome != Outcome::NotExercised) == 0 => {
                 "no scenario was exercised".to_owned()
             }
@@ -171,9 +193,17 @@ impl<'a> Report<'a> {
 
     /// Returns the error for writing requests that are untested although the user has asked for their test.
     fn missing_coverage(&self) -> Option<TestError> {
-        let is_incomplete = self.server.as_ref()?.coverage.is_incomplete();
         let is_accepted = self.options.server.allow_untested || !self.options.only.is_empty();
-        (is_incomplete && !is_accepted).then_some(TestError::Incomplete)
+        let server = self.server.as_ref().filter(|_| !is_accepted)?;
+        match server.tests_failure {
+            Some(_) => {
+                Some(TestError::Incomplete("the tests failed without a fault, so requests may be missing"))
+            }
+            None => server
+                .coverage
+                .is_incomplete()
+                .then_some(TestError::Incomplete("some writing requests are untested")),
+        }
     }
 
     /// Call this once all scenarios have run.
@@ -205,7 +235,7 @@ impl<'a> Report<'a> {
         if self.options.output == OutputFormat::Json {
             output::print_json(&self);
         }
-        result.and(self.write_junit()).and_then(|()| self.exit_status())
+        result.and(self.write_files()).and_then(|()| self.exit_status())
     }
 
     /// Saves what a run has left, if `--keep` asks for it.
@@ -217,7 +247,7 @@ impl<'a> Report<'a> {
             std::fs::create_dir_all(&dir)?;
             output::write_file(
                 &dir.join("output.log"),
-                &String::from_utf8_lossy(&std::fs::read(run.output.path())?),
+                &String::from_utf8_lossy(&std::fs::read(&run.output)?),
             )?;
             write("statements.log", steps::describe_steps(run, run.trace.steps.iter()))?;
             write("rows.log", run.changes.rows().iter().map(rows::describe_row).collect())
@@ -225,10 +255,15 @@ impl<'a> Report<'a> {
         write_all().map_err(TestError::file("write to", &dir))
     }
 
-    fn write_junit(&self) -> Result<(), TestError> {
-        let Some(path) = &self.options.junit else { return Ok(()) };
+    fn write_files(&self) -> Result<(), TestError> {
         let error = self.error.clone().or_else(|| Some(self.missing_coverage()?.to_string()));
-        output::write_xml(path, &junit::format(&self.scenarios, error.as_deref()))
-            .map_err(TestError::file("write", path))
+        if let Some(path) = &self.options.junit {
+            output::write_xml(path, &junit::format(&self.scenarios, error.as_deref()))
+                .map_err(TestError::file("write", path))?;
+        }
+        if let Some(path) = &self.options.html {
+            html::write(path, self, error).map_err(TestError::file("write", path))?;
+        }
+        Ok(())
     }
 }

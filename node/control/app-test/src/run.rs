@@ -57,6 +57,11 @@ impl Context<'_> {
         }
     }
 
+    pub(crate) fn is_selected(&self, label: &Label) -> bool {
+        self.options.selects(label.fault)
+            && (self.options.only.is_empty() || self.options.only.contains(&label.id))
+    }
+
     fn retries(&self) -> usize {
         if self.options.retry { RETRIES } else { 0 }
     }
@@ -106,11 +111,6 @@ pub(crate) fn timed(
 }
 
 impl Pipeline<'_, '_> {
-    pub(crate) fn is_selected(&self, label: &Label) -> bool {
-        let options = self.context.options;
-        options.selects(label.fault) && (options.only.is_empty() || options.only.contains(&label.id))
-    }
-
     pub(crate) fn is_out_of_time(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
@@ -121,7 +121,7 @@ impl Pipeline<'_, '_> {
         label: &Label,
         test: impl FnOnce() -> Result<Judged, TestError>,
     ) -> Result<(), TestError> {
-        if !self.is_selected(label) {
+        if !self.context.is_selected(label) {
             return Ok(());
         }
         let (judged, took) = timed(self.deadline, test)?;

@@ -20,7 +20,7 @@ pub(crate) fn test(
 ) -> Result<(), TestError> {
     let (context, options) = (pipeline.context, pipeline.context.options);
     if options.has_server() {
-        return server::test(pipeline, &resets.databases);
+        return server::test(pipeline, &resets.databases, jobs);
     }
     let refuse = |text: &str| Err(TestError::Untestable(text.to_owned()));
     if options.scenarios.contains(&Fault::IdleDisconnect) {

@@ -25,8 +25,8 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::secrets::{secrets_of_request, secrets_of_response};
-use super::wire::{BODY_BYTES_MAX, Framing, Head, Reader, invalid};
+use super::secrets::secrets_of_request;
+use super::wire::{BODY_BYTES_MAX, Framing, Head, Reader, WireRequest, invalid};
 use super::{Request, Response};
 use crate::Address;
 use crate::output::{hide_secret, print_notice};
@@ -40,13 +40,6 @@ const TLS_HANDSHAKE: u8 = 0x16;
 const TLS_HANDSHAKE_FAILURE: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 const NO_HTTP2: &str = "the proxy cannot carry HTTP/2, which gRPC uses. The tests must use HTTP/1.1";
 const NO_TLS: &str = "the proxy cannot carry TLS. The tests must use http://, as in $SERVER_URL";
-
-/// A request as its client has sent it. It travels in the extensions of [`Request::head`].
-#[derive(Clone)]
-struct WireRequest {
-    head: Head,
-    body: Bytes,
-}
 
 /// A request that waits in the proxy. If it is dropped, the server never gets it.
 pub(crate) struct Arrival {
@@ -253,10 +246,9 @@ async fn read_reply(
     let has_events = head.items(CONTENT_TYPE).iter().any(|it| it.starts_with("text/event-stream"));
     let body = if status == 101 || has_events { BufferedBody::default() } else { buffer(server).await? };
     let content = body.content.clone().and_then(|content| head.decompress(content));
-    secrets_of_response(&head.headers, content.as_deref().unwrap_or_default())
-        .iter()
-        .for_each(|it| hide_secret(it));
-    let response = content.map(|content| Response::new(status, &head.headers, &content));
+    let response = Response::new(status, &head.headers, content.as_deref().unwrap_or_default());
+    response.secrets().iter().for_each(|secret| hide_secret(secret));
+    let response = content.map(|_| response);
     Ok(Reply { head, status, body, response })
 }
 

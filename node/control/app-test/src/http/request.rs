@@ -1,12 +1,18 @@
 //! A recorded request.
 
 use bytes::Bytes;
-use hyper::header::{CONTENT_TYPE, COOKIE, HeaderValue, UPGRADE};
+use hyper::header::{CONTENT_TYPE, COOKIE, HeaderName, UPGRADE};
 use hyper::http::request::Parts;
 use serde_json::Value;
 
+use crate::observation::sql_text::words_of;
+
 /// The parameters with which one path serves several operations.
 const OPERATION_PARAMETERS: [&str; 6] = ["action", "operationName", "method", "_method", "op", "cmd"];
+const READ_VERBS: [&str; 5] = ["find", "get", "is", "list", "search"];
+const ASSET_DESTINATIONS: [&str; 4] = ["font", "image", "script", "style"];
+const ASSET_EXTENSIONS: [&str; 13] =
+    ["css", "gif", "ico", "jpeg", "jpg", "js", "map", "mjs", "png", "svg", "webp", "woff", "woff2"];
 /// A longer segment of a path is taken for a token.
 const SEGMENT_MAX: usize = 24;
 
@@ -16,10 +22,22 @@ pub(crate) struct Request {
     pub(super) body: Bytes,
 }
 
+pub(super) fn is_idempotency_header(name: &HeaderName) -> bool {
+    name.as_str().contains("idempotency")
+}
+
 fn is_identifier(text: &str) -> bool {
     !text.is_empty()
         && text.len() <= 2 * SEGMENT_MAX
         && text.chars().all(|it| it.is_ascii_alphabetic() || "_-.".contains(it))
+}
+
+/// Accepts `getUser` and `users.list`, but not `getOrCreateUser` or `listing`.
+fn names_a_read(operation: &str) -> bool {
+    let name = operation.rsplit('.').next().unwrap_or_default();
+    let words = words_of(name);
+    words.first().is_some_and(|verb| READ_VERBS.contains(&verb.as_str()))
+        && !words.iter().any(|word| ["and", "or"].contains(&word.as_str()))
 }
 
 /// Replaces the segments that may be IDs or tokens.
@@ -50,21 +68,39 @@ impl Request {
         self.head.method.is_safe()
     }
 
+    /// Returns whether its method, its GraphQL operation or the name of its procedure says that it only reads.
+    pub(crate) fn is_declared_read(&self) -> bool {
+        let query = || {
+            self.parameters()
+                .into_iter()
+                .find(|(name, text)| name == "query" && graphql_field(text).is_some())
+        };
+        self.is_safe()
+            || match query() {
+                Some((_, text)) => {
+                    ["{", "query"].iter().any(|it| text.trim_start().starts_with(it))
+                        && !text.contains("mutation")
+                }
+                None => self.operation().is_some_and(|name| names_a_read(&name)),
+            }
+    }
+
     /// Returns whether HTTP lets a repeated request succeed without a further effect.
     pub(crate) fn is_idempotent_write(&self) -> bool {
         self.head.method.is_idempotent() && !self.is_safe()
     }
 
-    /// Returns the same operation as another client would send it, if a header has an idempotency key. Only one
-    /// character changes, so that a UUID stays valid.
-    pub(crate) fn with_other_idempotency_key(&self) -> Option<Self> {
-        let mut head = self.head.clone();
-        let (_, value) = head.headers.iter_mut().find(|(name, _)| name.as_str().contains("idempotency"))?;
-        let mut key = value.as_bytes().to_vec();
-        let last = key.iter_mut().rfind(|byte| byte.is_ascii_alphanumeric())?;
-        *last = if last.eq_ignore_ascii_case(&b'f') { b'e' } else { b'f' };
-        *value = HeaderValue::from_bytes(&key).ok()?;
-        Some(Self { head, body: self.body.clone() })
+    pub(crate) fn has_idempotency_key(&self) -> bool {
+        self.head.headers.keys().any(is_idempotency_header)
+    }
+
+    /// Returns the directory of a script, a style sheet, an image or a font.
+    pub(crate) fn asset_directory(&self) -> Option<&str> {
+        let (directory, file) = self.head.uri.path().rsplit_once('/')?;
+        let destination = self.head.headers.get("sec-fetch-dest").and_then(|value| value.to_str().ok());
+        let is_asset = destination.is_some_and(|it| ASSET_DESTINATIONS.contains(&it))
+            || file.rsplit_once('.').is_some_and(|(_, extension)| ASSET_EXTENSIONS.contains(&extension));
+        (self.is_safe() && is_asset).then_some(directory)
     }
 
     pub(crate) fn has_cookie(&self) -> bool {
@@ -119,15 +155,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_idempotency_key_differs_and_keeps_its_format() {
-        for (name, key, expected) in [
-            ("Idempotency-Key", "\"7c9e6679-7425\"", Some("\"7c9e6679-742f\"")),
-            ("X-Idempotency-Token", "7C9F", Some("7C9e")),
-            ("Idempotency-Key", "", None),
-            ("X-Api-Key", "7c9e", None),
+    fn procedure_or_graphql_operation_can_declare_a_read() {
+        for (body, expected) in [
+            (r#"{"method": "getMe"}"#, true),
+            (r#"{"method": "users.list_all"}"#, true),
+            (r#"{"query": "query Me { me { id } }"}"#, true),
+            (r#"{"method": "getOrCreateUser"}"#, false),
+            (r#"{"method": "issueRefund"}"#, false),
+            (r#"{"method": "list.delete"}"#, false),
+            (r#"{"query": "mutation { getToken { id } }"}"#, false),
+            (r#"{"query": "query text"}"#, false),
         ] {
-            let other = Request::of("POST", "/orders", &[(name, key)], "").with_other_idempotency_key();
-            assert_eq!(other.as_ref().map(|it| it.head.headers[name].to_str().unwrap()), expected);
+            assert_eq!(Request::of("POST", "/", &[], body).is_declared_read(), expected, "{body}");
         }
     }
 }

@@ -8,6 +8,7 @@ use hyper::{HeaderMap, StatusCode};
 use serde_json::Value;
 
 use super::request::path_pattern;
+use super::secrets::secrets_of_response;
 
 /// A body of at most this many bytes is compared as a whole.
 const SHORT_TEXT_MAX: usize = 200;
@@ -35,6 +36,7 @@ struct Content {
     sets_cookie: bool,
     /// The values by which later requests may refer to what this one has created.
     names: BTreeSet<String>,
+    secrets: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -121,7 +123,8 @@ fn common<T: Ord + Clone>(sets: impl Iterator<Item = BTreeSet<T>>) -> BTreeSet<T
 impl Response {
     pub(crate) fn new(status: u16, headers: &HeaderMap, body: &[u8]) -> Self {
         let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        let mut content = Content { sets_cookie: headers.contains_key(SET_COOKIE), ..Content::default() };
+        let (sets_cookie, secrets) = (headers.contains_key(SET_COOKIE), secrets_of_response(headers, body));
+        let mut content = Content { sets_cookie, secrets, ..Content::default() };
         if let Some(location) = header(LOCATION) {
             content.add_location(location, status);
         }
@@ -156,6 +159,11 @@ impl Response {
 
     pub(crate) fn sets_cookie(&self) -> bool {
         self.content.sets_cookie
+    }
+
+    /// Returns the cookies and tokens that it carries, in an order that is the same for each response of its route.
+    pub(crate) fn secrets(&self) -> &[String] {
+        &self.content.secrets
     }
 
     pub(super) fn names(&self) -> &BTreeSet<String> {

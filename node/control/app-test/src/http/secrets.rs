@@ -50,6 +50,10 @@ pub(crate) fn is_secret_name(name: &str) -> bool {
     has_word(name, &PASSWORD_WORDS) || has_word(name, &TOKEN_WORDS)
 }
 
+pub(super) fn is_token_name(name: &str) -> bool {
+    secrecy_of(name) == Secrecy::Token
+}
+
 /// Returns `pass` for `user[pass]`, and `key` for `accessKey` or `X-API-KEY`.
 fn last_word(name: &str) -> String {
     let word =
@@ -148,11 +152,27 @@ impl Collector {
     }
 }
 
+pub(super) fn secrets_of_headers(headers: &HeaderMap) -> Vec<String> {
+    secrets_of_response(headers, &[])
+}
+
 pub(super) fn secrets_of_response(headers: &HeaderMap, body: &[u8]) -> Vec<String> {
     let mut collector = Collector::default();
     collector.add_headers(headers);
     collector.add_document(body);
     collector.values
+}
+
+impl Request {
+    pub(crate) fn secrets(&self) -> Vec<String> {
+        secrets_of_request(self)
+    }
+
+    /// Returns whether its query or its body has a password, as that of a login does.
+    pub(crate) fn has_password(&self) -> bool {
+        let texts = [self.head.uri.query().unwrap_or_default().as_bytes(), &self.body];
+        texts.iter().any(|text| has_word(&String::from_utf8_lossy(text), &PASSWORD_WORDS))
+    }
 }
 
 pub(super) fn secrets_of_request(Request { head, body, .. }: &Request) -> Vec<String> {

@@ -132,6 +132,14 @@ impl Head {
     }
 }
 
+/// A request as its client has sent it. It travels in the extensions of [`super::Request::head`].
+#[derive(Clone)]
+pub(super) struct WireRequest {
+    pub(super) head: Head,
+    /// With its framing and its compression.
+    pub(super) body: Bytes,
+}
+
 /// What is left of a body.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Framing {

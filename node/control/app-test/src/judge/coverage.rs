@@ -22,12 +22,15 @@ pub(crate) enum Gap {
     LateWrite,
     NotRepeatable,
     OutOfTime,
+    /// The time has sufficed for its commit faults and its race with itself.
+    OnlyBasic,
     TooManyTransactions,
     NoOverlap,
     AmbiguousRedirect,
     NoVerdict,
     /// `--scenarios` or `--only` has left it no scenario.
     NotSelected,
+    OtherShard,
     /// The test has ended early.
     Unfinished,
 }
@@ -35,6 +38,8 @@ pub(crate) enum Gap {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Coverage {
     Tested,
+    /// The time has not sufficed, but what is missing has passed in an earlier test, with the same statements.
+    TestedEarlier,
     /// It has changed no data, apart from bookkeeping.
     ReadOnly,
     Untested {
@@ -46,7 +51,7 @@ pub(crate) enum Coverage {
 impl Coverage {
     /// Returns whether it is a writing request that is untested although the user has asked for its test.
     pub(crate) fn is_missing(self) -> bool {
-        matches!(self, Self::Untested { gap, may_write: true } if gap != Gap::NotSelected)
+        matches!(self, Self::Untested { gap, may_write: true } if !matches!(gap, Gap::NotSelected | Gap::OtherShard))
     }
 }
 
@@ -58,11 +63,22 @@ pub(crate) struct Tally {
     faults: Option<bool>,
     /// The same for its races.
     races: Option<bool>,
+    /// Whether an earlier test stands in for some of them.
+    pub(crate) relies_on_history: bool,
 }
 
 impl Tally {
     pub(crate) fn add_gap(&mut self, gap: Gap) {
         self.gap.get_or_insert(gap);
+    }
+
+    pub(crate) fn gap(self) -> Option<Gap> {
+        self.gap
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.gap = self.gap.or(other.gap);
+        (self.faults, self.races) = (self.faults.max(other.faults), self.races.max(other.races));
     }
 
     pub(crate) fn add(&mut self, fault: Fault, verdict: &Verdict) {
@@ -95,6 +111,7 @@ impl Tally {
     pub(crate) fn coverage(self) -> Coverage {
         let gap = match (self.gap, self.faults, self.races) {
             (Some(gap), ..) => gap,
+            _ if self.relies_on_history => return Coverage::TestedEarlier,
             (_, None, None) => Gap::NotSelected,
             (_, Some(false), _) | (_, _, Some(false)) => Gap::NoVerdict,
             _ => return Coverage::Tested,

@@ -97,7 +97,9 @@ pub(crate) enum Finding {
     RetriesFailed {
         retries: usize,
     },
-    AppliedTwiceOnRetry,
+    AppliedTwiceOnRetry {
+        has_idempotency_key: bool,
+    },
     HalfApplied,
     FailedButApplied {
         is_repeated_by_retry: bool,
@@ -117,6 +119,10 @@ pub(crate) enum Finding {
     /// Both operations were answered as if they came first. In a serial order, the second gets `serial_exit`.
     BothAccepted {
         anomaly: RaceAnomaly,
+        serial_exit: Exit,
+    },
+    /// The same for two copies of one request that have left the right data, as after a double click.
+    RepetitionAccepted {
         serial_exit: Exit,
     },
     RaceBreaksCheck(RaceAnomaly, usize),
@@ -160,19 +166,35 @@ impl Finding {
             }
             Self::FailedWithoutFault => return None,
             Self::LostOnRetry => Problem::SilentlyLost,
-            Self::AppliedTwiceOnRetry => Problem::AppliedTwiceOnRetry,
+            Self::AppliedTwiceOnRetry { .. } => Problem::AppliedTwiceOnRetry,
             Self::FailedButApplied { .. } => Problem::FailedButApplied,
             Self::DeadConnection => Problem::DeadConnection,
             Self::NotSerializable(_)
             | Self::BothAccepted { .. }
+            | Self::RepetitionAccepted { .. }
             | Self::RaceBreaksCheck(..)
             | Self::UnforcedRace(_) => Problem::Race,
         })
     }
 
-    /// Returns whether the application has reported the fault, and has left no data that is known to be wrong.
+    /// Returns whether only the application's answer is at fault, and no data is known to be wrong.
     pub(super) fn is_reported_error(&self) -> bool {
         matches!(self.problem(), None | Some(Problem::UnhandledError | Problem::DeadConnection))
+            || matches!(self, Self::RepetitionAccepted { .. })
+    }
+
+    /// Returns whether it leaves a request's data right, its answer honest and the server working. A client that repeats
+    /// a request without an idempotency key must expect a second effect.
+    pub(super) fn is_harmless(&self) -> bool {
+        matches!(
+            self,
+            Self::AppliedTwiceOnRetry { has_idempotency_key: false }
+                | Self::MissingTimeout
+                | Self::DeadConnection
+                | Self::DeadlockNotRetried { .. }
+                | Self::RaceError { is_judged: true, .. }
+                | Self::RepetitionAccepted { .. }
+        )
     }
 
     /// Returns whether the run's data, or the application's assertions, have decided it.
@@ -196,12 +218,13 @@ impl Finding {
             | Self::NoResponse
             | Self::LostOnRetry
             | Self::RetriesFailed { .. }
-            | Self::AppliedTwiceOnRetry
+            | Self::AppliedTwiceOnRetry { .. }
             | Self::HalfApplied
             | Self::FailedButApplied { .. }
             | Self::TestsFailOnStaleRead { .. }
             | Self::NotSerializable(_)
             | Self::BothAccepted { .. }
+            | Self::RepetitionAccepted { .. }
             | Self::HalfAppliedInRace => true,
             Self::FailedCheck(_)
             | Self::FailedAssertion

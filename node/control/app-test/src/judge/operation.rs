@@ -132,7 +132,10 @@ impl Judge<'_> {
             _ => self.successful_operation(writes, &comparison),
         };
         match self.failed_check() {
-            Some(check) if verdict.outcome() != Outcome::Failed => {
+            Some(check)
+                if verdict.outcome() != Outcome::Failed
+                    || verdict.finding().is_some_and(Finding::is_harmless) =>
+            {
                 Verdict::explained(Finding::FailedCheck(check), &comparison)
             }
             _ => verdict,
@@ -194,9 +197,10 @@ impl Judge<'_> {
             _ if is_complete && (fault == Fault::LostReply || !self.has_main_commit()) => {
                 Verdict::matching(retried)
             }
-            _ if fault == Fault::LostReply && is_repeated => {
-                Verdict::explained(Finding::AppliedTwiceOnRetry, retried)
-            }
+            _ if fault == Fault::LostReply && is_repeated => Verdict::explained(
+                Finding::AppliedTwiceOnRetry { has_idempotency_key: self.contract.has_idempotency_key },
+                retried,
+            ),
             // What a server does when it refuses the retry, such as revoking a token, is its own choice.
             Extent::All if fault == Fault::LostReply => Verdict::matching(comparison),
             Extent::Part => Verdict::explained(Finding::HalfApplied, comparison),

@@ -244,16 +244,27 @@ impl<'a> RaceJudge<'a> {
     ) -> Option<Verdict> {
         let (run, anomaly) = (self.run, diagnose(self.run, comparison));
         let are_accepted = answers.iter().all(|answer| answer.resembles[0] && !answer.may_have_no_effect());
-        let may_repeat =
-            self.contract.is_idempotent && run.operations.first() == run.operations.last() && is_right;
+        let is_right_repetition = run.operations.first() == run.operations.last() && is_right;
+        let may_repeat = self.contract.is_idempotent && is_right_repetition;
+        // If the answers differ only in their content, the wrong rows say more.
+        let is_in_rows =
+            self.contract.is_atomic && !is_right && self.order(&[0, 1])?.controls.first().has_succeeded();
         let may_be_unfinished = !self.contract.is_atomic && !run.has_succeeded();
         let finding = if let Some(check) = judge.failed_check()
             && !self.contract.is_atomic
         {
             Finding::RaceBreaksCheck(anomaly, check)
-        } else if !fits && are_accepted && !may_repeat {
+        } else if !fits && are_accepted && !may_repeat && !is_in_rows {
             let serial_exit = self.order(&[0, 1])?.controls.first().exits[1].clone();
-            Finding::BothAccepted { anomaly, serial_exit }
+            // Two withdrawals that overwrite each other leave the balance of one.
+            match self.contract.is_atomic
+                && is_right_repetition
+                && !run.changes.updates_amount()
+                && judge.failed_check().is_none()
+            {
+                true => Finding::RepetitionAccepted { serial_exit },
+                false => Finding::BothAccepted { anomaly, serial_exit },
+            }
         } else if may_be_unfinished && !judge.has_additional_work(comparison) {
             return judge.broken_totals();
         } else if is_right {

@@ -121,6 +121,11 @@ impl Verdict {
         self.finding().is_some()
     }
 
+    /// Returns whether it is a finding about a request that fails a test only with `--fail-on-advice`.
+    pub(crate) fn is_advice(&self, label: &Label) -> bool {
+        label.requests.is_some() && self.finding().is_some_and(Finding::is_harmless)
+    }
+
     pub(crate) fn skip_reason(&self) -> Option<SkipReason> {
         if let Conclusion::Skipped(reason) = self.conclusion { Some(reason) } else { None }
     }

@@ -8,6 +8,9 @@ use node_sql_types::schema::TableName;
 use crate::observation::data::{Column, ColumnKind, StoredRow, Table, Tables};
 use crate::observation::outline::outline;
 
+/// Replaces the current time in a numeric column of a request's changes.
+pub(crate) const CURRENT_UNIX_TIME: &str = "1000000000";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
     Inserted,
@@ -86,6 +89,19 @@ impl Changes {
     pub(crate) fn changed_tables(&self) -> BTreeSet<TableName> {
         let changed = self.0.iter().filter(|(_, table)| table.rows.iter().any(|rows| !rows.is_empty()));
         changed.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns whether an update has changed a number that may be a count, a stock or a balance.
+    pub(crate) fn updates_amount(&self) -> bool {
+        let is_amount = |(column, cell): &(Column, Cell)| {
+            let is_reference =
+                column.is_primary || ["_id", "Id", "_by"].iter().any(|end| column.name.ends_with(end));
+            column.is_number()
+                && !column.is_flag
+                && !is_reference
+                && *cell != Cell::Value(CURRENT_UNIX_TIME.to_owned())
+        };
+        self.rows().iter().any(|row| row.change == Change::Updated && row.cells.iter().any(is_amount))
     }
 
     pub(crate) fn rows(&self) -> Vec<ChangedRow> {
@@ -167,6 +183,7 @@ impl TableChanges {
                 is_primary,
                 is_unique,
                 is_generated: false,
+                is_flag: false,
                 outline_of,
             });
             self.initial_sums.push(0.0);

@@ -55,6 +55,8 @@ pub(crate) enum ColumnKind {
 pub(crate) struct Column {
     pub(crate) name: String,
     pub(crate) kind: ColumnKind,
+    /// Whether its type is the one that MySQL uses for a boolean.
+    pub(crate) is_flag: bool,
     pub(crate) is_auto_increment: bool,
     pub(crate) is_primary: bool,
     pub(crate) is_unique: bool,
@@ -174,11 +176,16 @@ fn read_database(session: &mut Conn, database: &str, tables: &mut Tables) -> Res
     let names = query(session, &select("", "tables", "AND table_type = 'BASE TABLE'"))?;
     let mut columns: BTreeMap<String, Vec<Column>> =
         names.into_iter().map(|[table]| (table, Vec::new())).collect();
-    let all = select(", column_name, data_type, extra, column_key", "columns", "ORDER BY ordinal_position");
-    for [table, name, data_type, extra, key] in query(session, &all)? {
+    let all = select(
+        ", column_name, data_type, column_type, extra, column_key",
+        "columns",
+        "ORDER BY ordinal_position",
+    );
+    for [table, name, data_type, column_type, extra, key] in query(session, &all)? {
         let column = Column {
             name,
             kind: classify(&data_type),
+            is_flag: column_type.starts_with("tinyint(1)"),
             is_auto_increment: extra.contains("auto_increment"),
             is_primary: key == "PRI",
             is_unique: key == "UNI",

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_fault_rules::trace::TraceEvent;
-use tempfile::NamedTempFile;
+use tempfile::TempPath;
 
 use super::changes::Changes;
 use super::data::{CheckResult, Data};
@@ -95,7 +95,8 @@ pub(crate) struct Execution {
     /// In the same order. A retry replaces its operation's entry.
     pub(crate) exits: Vec<Exit>,
     pub(crate) duration: Duration,
-    pub(crate) output: NamedTempFile,
+    /// It is not kept open, because a large test has thousands of control runs.
+    pub(crate) output: TempPath,
     pub(crate) trace: Trace,
     /// How many steps the trace had when the second operation started.
     pub(crate) steps_of_first_operation: usize,

@@ -80,6 +80,18 @@ pub(crate) fn is_query(check: &str) -> bool {
     })
 }
 
+/// Splits a name in snake case or camel case into its words, in lower case.
+pub(crate) fn words_of(name: &str) -> Vec<String> {
+    let mut separated = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && separated.ends_with(char::is_lowercase) {
+            separated.push('_');
+        }
+        separated.push(letter);
+    }
+    separated.to_lowercase().split('_').map(str::to_owned).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

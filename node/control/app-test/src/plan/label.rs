@@ -50,6 +50,8 @@ pub(crate) enum Occurrence {
 pub(crate) enum Rival {
     Itself,
     OtherKey,
+    OtherUser,
+    OtherValues,
     Route(String),
 }
 

@@ -1,20 +1,19 @@
-//! Chooses the recorded requests, the faults and the pairs that are worth a scenario.
+//! Chooses the recorded requests and the faults that are worth a scenario.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crds::cluster::ClusterMode;
 use node_fault_rules::trace::Verb;
 use node_sql_types::schema::TableName;
 
 use super::faults::{Effect, Fault, Target};
-use super::label::{Label, Requests, Rival, Site};
+use super::label::{Label, Requests};
 use super::scenarios::{self, Evidence, Scenario};
 use super::{Contract, Selection};
 use crate::http::Response;
 use crate::observation::accesses::Footprint;
 use crate::observation::controls::Controls;
-use crate::observation::trace::{Step, Trace};
+use crate::observation::trace::{Polls, ProgramPoint, Step, Trace};
 
 /// How many of the reads on which a request's writes depend lose their connection.
 const DECIDING_READS_MAX: usize = 3;
@@ -34,7 +33,7 @@ pub(crate) struct RecordedRequest {
 
 impl RecordedRequest {
     /// Returns the text that identifies the request's kind, whatever other requests the tests send.
-    fn identity(&self) -> String {
+    pub(super) fn identity(&self) -> String {
         let statements = self.trace.steps.iter().filter_map(Step::statement);
         let work = statements
             .filter(|it| it.verb.is_write() && it.tables.iter().any(|table| self.tables.contains(table)));
@@ -44,7 +43,20 @@ impl RecordedRequest {
         format!("{}\n{status} {is_failure}\n{}\n", self.name, Vec::from_iter(texts).join("\n"))
     }
 
-    fn footprint(&self) -> Footprint<'_> {
+    /// Returns a text that also changes with a read, or with the bounds of a transaction.
+    pub(super) fn fingerprint(&self, polls: &Polls) -> String {
+        let places = self.trace.steps.iter().filter_map(|step| step.place.as_ref());
+        let own = places
+            .filter(|place| place.statement().or(place.writes.last()).is_some_and(|it| !polls.contains(it)));
+        self.identity() + &String::from_iter(BTreeSet::from_iter(own.map(ProgramPoint::identity)))
+    }
+
+    /// Returns whether it gets faults, and not only races.
+    pub(crate) fn gets_faults(&self) -> bool {
+        !self.is_read && !self.response.is_failure()
+    }
+
+    pub(super) fn footprint(&self) -> Footprint<'_> {
         Footprint::new(&self.trace, |_, _| true, &self.tables)
     }
 }
@@ -57,82 +69,18 @@ pub(crate) fn assign_kinds(requests: &mut [RecordedRequest]) {
 }
 
 /// Returns one request of each kind that does work of its own, starting with those that change the most tables.
+/// Every route comes once before any comes again.
 pub(crate) fn writers(requests: &[RecordedRequest]) -> Vec<usize> {
     let is_writer = |index: &usize| requests[*index].kind == *index && !requests[*index].tables.is_empty();
     let mut writers = Vec::from_iter((0..requests.len()).filter(is_writer));
     writers.sort_by_key(|index| (requests[*index].is_read, Reverse(requests[*index].tables.len())));
-    writers
+    let mut routes = BTreeSet::new();
+    let (first, later): (Vec<_>, Vec<_>) =
+        writers.iter().partition(|index| routes.insert(&requests[**index].name));
+    [first, later].concat()
 }
 
-/// Two kinds of request, with the recorded pairs in which the earlier one affects the later one.
-pub(crate) struct Candidate {
-    pub(crate) kinds: [usize; 2],
-    pub(crate) pairs: Vec<[usize; 2]>,
-    /// Whether the tests expect the later request to be refused.
-    pub(crate) has_refusal: bool,
-    /// Whether the later request gets another idempotency key.
-    pub(crate) has_other_key: bool,
-}
-
-/// Returns the refusals first, and then the requests that were closest in the tests.
-pub(crate) fn candidates(requests: &[RecordedRequest]) -> Vec<Candidate> {
-    let footprints = Vec::from_iter(requests.iter().map(RecordedRequest::footprint));
-    let mut pairs =
-        Vec::from_iter((0..requests.len()).flat_map(|later| (0..later).map(move |earlier| [earlier, later])));
-    pairs.retain(|&[earlier, later]| {
-        let [one, other] = [earlier, later].map(|index| &requests[index]);
-        let (is_repeated, response) = (one.name == other.name, &other.response);
-        // A refused request has not shown what it would write. A repeated one may be refused without an error.
-        let has_refusal =
-            response.is_failure() && !response.is_server_error() || is_repeated && other.tables.is_empty();
-        let are_writes = !one.is_read && !other.is_read;
-        let is_mutual = || are_writes && footprints[later].affects(&footprints[earlier]);
-        footprints[earlier].affects(&footprints[later])
-            && (has_refusal && (is_repeated || !one.is_read) || is_mutual())
-    });
-    pairs.sort_by_key(|&[earlier, later]| {
-        (
-            !requests[later].response.is_failure(),
-            requests[earlier].name != requests[later].name,
-            later - earlier,
-        )
-    });
-    let mut candidates = Vec::<Candidate>::new();
-    for pair in pairs {
-        let (kinds, has_refusal) =
-            (pair.map(|index| requests[index].kind), requests[pair[1]].response.is_failure());
-        match candidates.iter_mut().find(|known| known.kinds == kinds) {
-            Some(known) => known.pairs.push(pair),
-            None => {
-                candidates.push(Candidate { kinds, pairs: vec![pair], has_refusal, has_other_key: false })
-            }
-        }
-    }
-    candidates
-}
-
-impl Candidate {
-    pub(crate) fn of_repetition(kind: usize, has_other_key: bool) -> Self {
-        Self { kinds: [kind; 2], pairs: vec![[kind; 2]], has_refusal: false, has_other_key }
-    }
-
-    pub(crate) fn label(&self, mode: ClusterMode, requests: &[RecordedRequest]) -> Label {
-        let [earlier, later] = self.pairs[0];
-        let (one, other) = (&requests[earlier], &requests[later]);
-        let (rival, identity) = if self.has_other_key {
-            (Rival::OtherKey, "other key".to_owned())
-        } else if earlier == later {
-            (Rival::Itself, String::new())
-        } else {
-            (Rival::Route(other.name.clone()), other.identity())
-        };
-        let tables = &one.tables | &other.tables;
-        let requests = Some(Requests::Route { name: one.name.clone(), rival: Some(rival), tables });
-        Label { requests, ..Label::new(Fault::Race, mode, &(one.identity() + &identity), Site::Implied) }
-    }
-}
-
-/// The order in which fault scenarios run.
+/// The groups in which fault scenarios run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Priority {
     Commit,
@@ -229,14 +177,16 @@ pub(crate) fn faults(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use crds::cluster::ClusterMode;
     use node_fault_rules::trace::{TraceEvent, TraceRecord, TracedStatement};
 
     use super::*;
     use crate::observation::trace::StepBuilder;
+    use crate::plan::pairs::{Candidate, Pairing};
 
     /// A request with a status below 400 inserts a person.
-    fn record(requests: &[(&str, u16)]) -> Vec<RecordedRequest> {
+    pub(crate) fn record(requests: &[(&str, u16)]) -> Vec<RecordedRequest> {
         let request = |&(name, status): &(&str, u16)| {
             let tables = Vec::from_iter(
                 (status < 400).then(|| TableName { database: "app".into(), table: "people".into() }),
@@ -262,7 +212,7 @@ mod tests {
         let longer = record(&[("/signup", 422), ("/invite", 201), ("/signup", 201), ("/signup", 201)]);
         assert_eq!(writers(&longer), [1, 2]);
         let id = |requests: &[_], kind| {
-            Candidate::of_repetition(kind, false).label(ClusterMode::SingleMaster, requests).id
+            Candidate::of_kind(kind, Pairing::Itself).label(ClusterMode::SingleMaster, requests).id
         };
         assert_eq!(id(&longer, 2), id(&record(&[("/signup", 201)]), 0));
         assert_ne!(id(&longer, 2), id(&longer, 1));

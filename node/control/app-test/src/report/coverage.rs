@@ -12,8 +12,14 @@ use crate::judge::coverage::{Coverage, Gap};
 struct Totals {
     recorded: usize,
     tested: usize,
+    #[serde(skip_serializing_if = "is_zero")]
+    tested_earlier: usize,
     read_only: usize,
     untested: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// The requests of one route that have the same coverage.
@@ -40,6 +46,7 @@ impl RequestCoverage {
     pub(super) fn add(&mut self, mode: ClusterMode, name: &str, coverage: Coverage, count: usize) {
         let (total, status, reason) = match coverage {
             Coverage::Tested => (&mut self.coverage.tested, "tested", None),
+            Coverage::TestedEarlier => (&mut self.coverage.tested_earlier, "tested-earlier", None),
             Coverage::ReadOnly => (&mut self.coverage.read_only, "read-only", None),
             Coverage::Untested { gap, .. } => {
                 (&mut self.coverage.untested, "untested", Some(describe_gap(gap)))
@@ -65,10 +72,19 @@ impl RequestCoverage {
         self.requests.iter().any(|entry| entry.coverage.is_missing())
     }
 
+    pub(super) fn leaves_all_to_other_shards(&self) -> bool {
+        let is_elsewhere =
+            |entry: &Entry| matches!(entry.coverage, Coverage::Untested { gap: Gap::OtherShard, .. });
+        self.requests.iter().any(is_elsewhere)
+            && self.requests.iter().all(|it| is_elsewhere(it) || it.coverage == Coverage::ReadOnly)
+    }
+
     pub(super) fn describe_totals(&self) -> String {
-        let Totals { recorded, tested, read_only, untested } = self.coverage;
+        let Totals { recorded, tested, tested_earlier, read_only, untested } = self.coverage;
+        let earlier =
+            if tested_earlier > 0 { format!(", {tested_earlier} tested earlier") } else { String::new() };
         let noun = if recorded == 1 { "request" } else { "requests" };
-        format!("{recorded} {noun}: {tested} tested, {read_only} read-only, {untested} untested")
+        format!("{recorded} {noun}: {tested} tested{earlier}, {read_only} read-only, {untested} untested")
     }
 
     /// Returns the routes with each gap.

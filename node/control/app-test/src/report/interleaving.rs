@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_fault_rules::trace::{TraceEvent, Verb};
 use node_sql_types::schema::TableName;
+use serde::Serialize;
 
 use super::rows::describe_cells;
 use super::steps::{describe_step, interleaving};
@@ -18,9 +19,28 @@ use crate::plan::label::{Label, Requests, Rival};
 /// How many reads and how many writes of each turn are shown, and how many errors.
 const SHOWN_MAX: usize = 2;
 
+/// One statement of a race.
+#[derive(Serialize)]
+struct Turn {
+    /// `A` or `B`.
+    side: char,
+    /// Set if the race has several writers.
+    instance: Option<String>,
+    text: String,
+}
+
+/// A race between two operations, for a table. It is empty for any other.
+#[derive(Default, Serialize)]
+pub(super) struct RaceColumns {
+    /// The routes of A and B, if they differ.
+    routes: Option<[String; 2]>,
+    turns: Vec<Turn>,
+}
+
 #[derive(Default)]
 pub(super) struct RaceExplanation {
     pub(super) lines: Vec<String>,
+    pub(super) columns: RaceColumns,
     /// The unprotected statement, and where the application issues it.
     pub(super) cause: Option<String>,
     pub(super) source: Option<String>,
@@ -31,25 +51,28 @@ pub(super) fn explain_race(label: &Label, run: &Run, tables: &BTreeSet<String>) 
     let (trace, turns) = (&run.trace, turns(run));
     let steps = if turns.is_empty() { BTreeSet::new() } else { deciding_steps(run, &turns, tables) };
     let instances = BTreeSet::from_iter(steps.iter().map(|index| trace.steps[*index].session.instance));
-    let line = |index: &usize| {
+    let to_turn = |index: &usize| {
         let step = &trace.steps[*index];
-        let instance = if instances.len() > 1 {
-            format!(" on {}", run.instances[step.session.instance])
-        } else {
-            String::new()
-        };
-        Some(format!("{}{instance}: {}", ['A', 'B'][turns[*index] % 2], describe_step(step)?))
+        let instance = (instances.len() > 1).then(|| run.instances[step.session.instance].clone());
+        Some(Turn { side: ['A', 'B'][turns[*index] % 2], instance, text: describe_step(step)? })
+    };
+    let line = |Turn { side, instance, text }: &Turn| match instance {
+        Some(instance) => format!("{side} on {instance}: {text}"),
+        None => format!("{side}: {text}"),
+    };
+    let shown = Vec::from_iter(steps.iter().filter_map(to_turn));
+    let routes = match &label.requests {
+        Some(Requests::Route { name, rival: Some(Rival::Route(other)), .. }) if name != other => {
+            Some(if run.operations[0] == 0 { [name, other] } else { [other, name] }.map(String::clone))
+        }
+        _ => None,
     };
     let mut lines =
-        if steps.is_empty() { interleaving(run) } else { steps.iter().filter_map(line).collect() };
-    if let Some(Requests::Route { name, rival: Some(Rival::Route(other)), .. }) = &label.requests
-        && name != other
-    {
-        let (held, rival) = if run.operations[0] == 0 { (name, other) } else { (other, name) };
-        lines.insert(0, format!("A is {held}, and B is {rival}."));
-    }
+        Vec::from_iter(routes.as_ref().map(|[held, rival]| format!("A is {held}, and B is {rival}.")));
+    lines.extend(if steps.is_empty() { interleaving(run) } else { shown.iter().map(line).collect() });
     RaceExplanation {
         lines,
+        columns: RaceColumns { routes, turns: shown },
         cause: steps.first().and_then(|index| Some(trace.steps[*index].statement()?.text.clone())),
         source: steps.iter().find_map(|index| source_of(trace, *index)),
     }

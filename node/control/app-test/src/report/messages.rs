@@ -18,6 +18,8 @@ use crate::plan::faults::Fault;
 use crate::plan::label::Label;
 
 const DIFFERENCES_SHOWN_MAX: usize = 3;
+const RIGHT_ANSWER: &str =
+    "Choose the answer by the number of rows that the write has changed, not by an earlier read.";
 
 /// A verdict with everything that its wording mentions.
 pub(super) struct Messages<'a> {
@@ -43,6 +45,8 @@ pub(super) fn describe_gap(gap: Gap) -> &'static str {
         }
         Gap::NotRepeatable => "it gives another result when it is sent again, even after the earlier tests",
         Gap::OutOfTime => "--time-limit was reached",
+        Gap::OnlyBasic => "--time-limit was reached after its commit faults and its race with itself",
+        Gap::OtherShard => "it belongs to another --shard",
         Gap::TooManyTransactions => "it has more kinds of transaction than --max-transactions",
         Gap::NoOverlap => "the server did not handle two requests at once",
         Gap::AmbiguousRedirect => "it redirects in the same way after a failure",
@@ -173,11 +177,12 @@ impl Messages<'_> {
             Finding::FailedWithoutFault => "The fault reached no statement",
             Finding::Crash => "Crash",
             Finding::LostOnRetry => "Succeeded but lost on a retry",
-            Finding::AppliedTwiceOnRetry => "Applied twice on a retry",
+            Finding::AppliedTwiceOnRetry { .. } => "Applied twice on a retry",
             Finding::FailedButApplied { .. } => "Failed but applied",
             Finding::DeadlockNotRetried { .. } => "Deadlock not retried",
             Finding::DeadConnection => "Dead connection",
             Finding::BothAccepted { .. } if self.is_about_request() => "Both accepted",
+            Finding::RepetitionAccepted { .. } => "A double click is accepted twice",
             Finding::NotSerializable(anomaly)
             | Finding::BothAccepted { anomaly, .. }
             | Finding::RaceBreaksCheck(anomaly, _) => name_anomaly(*anomaly),
@@ -232,7 +237,7 @@ impl Messages<'_> {
             Finding::Crash | Finding::NoResponse => self.explain_unavailable(),
             Finding::LostOnRetry => format!(": it {exit}, then {retry}, but {differences}."),
             Finding::RetriesFailed { retries } => format!(": it {exit}, and {retries} retries failed too."),
-            Finding::AppliedTwiceOnRetry => {
+            Finding::AppliedTwiceOnRetry { .. } => {
                 format!(": it {exit} after its commit, then {retry}, but {differences}.")
             }
             Finding::HalfApplied => {
@@ -257,6 +262,13 @@ impl Messages<'_> {
                 let content = if *serial_exit == run.exits[1] { " with other content" } else { "" };
                 let answers = self.describe_answers();
                 format!(": {answers}, as if each came first. In a serial order, B {serial_exit}{content}.")
+            }
+            Finding::RepetitionAccepted { serial_exit } => {
+                let content = if *serial_exit == run.exits[1] { " with other content" } else { "" };
+                format!(
+                    ": {}. In a serial order, B {serial_exit}{content}. The data is right.",
+                    self.describe_answers()
+                )
             }
             Finding::BothAccepted { .. } if differences.is_empty() => {
                 ": both commands succeeded, but in a serial order the second one fails.".to_owned()
@@ -293,6 +305,20 @@ impl Messages<'_> {
 
     pub(super) fn fix(&self) -> Option<String> {
         let text = match self.verdict.finding()? {
+            // Without a duplicate row, a key or a repeated value has already kept the data right.
+            Finding::RepetitionAccepted { .. } => RIGHT_ANSWER,
+            Finding::BothAccepted { anomaly: RaceAnomaly::CheckThenInsert, .. }
+                if !self.verdict.comparison.differs() =>
+            {
+                RIGHT_ANSWER
+            }
+            Finding::AppliedTwiceOnRetry { has_idempotency_key: false } => {
+                "If clients retry, accept an idempotency key, and store it in the same transaction."
+            }
+            Finding::AppliedTwiceOnRetry { has_idempotency_key: true } => {
+                "Store the request's idempotency key in the same transaction as its work."
+            }
+            Finding::MissingTimeout => "Give the database connections a read timeout.",
             Finding::NotSerializable(anomaly)
             | Finding::BothAccepted { anomaly, .. }
             | Finding::RaceBreaksCheck(anomaly, _) => match anomaly {
@@ -408,6 +434,7 @@ impl Messages<'_> {
             SkipReason::NoOverlap => {
                 "The server did not start the second request while the first was held. Give it a second worker."
             }
+            SkipReason::FailingTests => "Only the tests could judge it, and they fail without a fault too.",
             SkipReason::ExpiredRequest => "The recorded request has expired.",
         };
         text.to_owned()

@@ -1,5 +1,7 @@
 //! What a test says on standard error while it runs.
 
+use std::time::Duration;
+
 use super::titles::title;
 use crate::output::print_notice;
 use crate::plan::label::Label;
@@ -13,6 +15,10 @@ pub(crate) enum Progress<'a> {
     Recording { url: &'a str },
     Request { name: &'a str, repeats_tests: bool, restarts: bool },
     ClusterFault(&'a Label),
+    FailedTests(&'a str),
+    Copy { number: usize },
+    NoCopy { reason: &'a str },
+    Remaining { done: usize, total: usize, time: Duration },
 }
 
 impl Progress<'_> {
@@ -36,6 +42,18 @@ impl Progress<'_> {
                 "Testing {name}. It depends on state outside the database, so each run repeats the earlier tests."
             ),
             Self::Request { name, .. } => format!("Testing {name}."),
+            Self::FailedTests(text) => {
+                format!("Warning: {text}\nThe requests that they have sent are tested anyway.")
+            }
+            Self::Copy { number } => format!("Copy {number} of the server and its data runs scenarios too."),
+            Self::NoCopy { reason } => format!("No further scenarios run in parallel, because {reason}"),
+            Self::Remaining { done, total, time } => {
+                let (count, unit) = match time.as_secs() {
+                    seconds @ ..90 => (seconds, "s"),
+                    seconds => ((seconds + 30) / 60, "min"),
+                };
+                format!("{} % done, about {count} {unit} left.", 100 * done / total)
+            }
             Self::ClusterFault(label) => format!("Testing a fault of the cluster: {}.", title(label)),
         });
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crds::cluster::ClusterMode;
 use serde::Serialize;
 
-use super::interleaving::{RaceExplanation, explain_race};
+use super::interleaving::{RaceColumns, RaceExplanation, explain_race};
 use super::messages::Messages;
 use super::rows::{describe_row, describe_samples};
 use super::steps::{after_fault, shorten_text};
@@ -13,7 +13,7 @@ use super::titles::{name_requests, title};
 use crate::judge::finding::{Finding, FindingId, Problem};
 use crate::judge::verdict::{Outcome, Verdict};
 use crate::observation::run::Run;
-use crate::observation::trace::describe;
+use crate::observation::trace::{Step, describe};
 use crate::plan::faults::{Fault, STALE_ENDPOINT_SECONDS};
 use crate::plan::label::Label;
 use crate::process::last_lines;
@@ -23,7 +23,7 @@ const ROWS_SHOWN_MAX: usize = 10;
 const OUTPUT_LINES_SHOWN: usize = 5;
 /// A request's findings show less, and the JSON has the rest.
 const REQUEST_ROWS_SHOWN: usize = 2;
-const REQUEST_LINE_MAX: usize = 180;
+const REQUEST_LINE_MAX: usize = 400;
 
 #[derive(Serialize)]
 pub(super) struct ScenarioResult {
@@ -44,6 +44,8 @@ pub(super) struct ScenarioResult {
     replay: String,
     /// Whether `--accepted` lists this finding.
     pub(super) accepted: bool,
+    /// Whether this finding does no harm.
+    pub(super) advice: bool,
     pub(super) seconds: f64,
     pub(super) outcome: Outcome,
     pub(super) problem: Option<Problem>,
@@ -58,7 +60,7 @@ pub(super) struct ScenarioResult {
     after_fault: Vec<String>,
     interleaving: Vec<String>,
     pub(super) needs_several_writers: Option<bool>,
-    fix: Option<String>,
+    pub(super) fix: Option<String>,
     /// The last lines of the application's output.
     pub(super) output: Vec<String>,
     #[serde(skip)]
@@ -73,7 +75,9 @@ pub(super) struct ScenarioResult {
     /// The unprotected statement of a race.
     #[serde(skip)]
     pub(super) cause: Option<String>,
-    /// Whether `--allow-errors` applies.
+    #[serde(skip)]
+    pub(super) columns: RaceColumns,
+    /// Whether `--allow-errors` applies, or it is advice that does not fail the test.
     #[serde(skip)]
     pub(super) is_allowed: bool,
 }
@@ -82,10 +86,16 @@ impl ScenarioResult {
     pub(super) fn new(
         options: &TestOptions,
         label: &Label,
-        verdict: Verdict,
+        mut verdict: Verdict,
         run: Option<&Run>,
         took: Duration,
     ) -> Self {
+        if let Some(run) = run.filter(|_| label.requests.is_some()) {
+            let writes = run.trace.steps.iter().filter_map(Step::statement).filter(|it| it.verb.is_write());
+            verdict.comparison.sort_by_tables(&Vec::from_iter(
+                writes.flat_map(|it| &it.tables).map(|name| name.table.as_str()),
+            ));
+        }
         let messages = Messages { options, label, verdict: &verdict, run };
         let (outcome, is_race) = (verdict.outcome(), label.fault == Fault::Race);
         let evidence = if outcome == Outcome::Passed { None } else { run };
@@ -105,6 +115,7 @@ impl ScenarioResult {
         let transaction =
             if label.writes.is_empty() { "The whole program".to_owned() } else { describe(&label.writes) };
         let (request, finding_id) = (label.requests.as_ref().map(name_requests), verdict.finding_id(label));
+        let advice = verdict.is_advice(label);
         let arguments = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
         Self {
             id: label.id.clone(),
@@ -120,6 +131,7 @@ impl ScenarioResult {
             rule: label.rule.clone(),
             replay: replay_command(arguments, &label.id),
             accepted: false,
+            advice,
             seconds: took.as_secs_f64(),
             outcome,
             problem: verdict.problem(),
@@ -140,7 +152,9 @@ impl ScenarioResult {
             finding_id,
             headline: verdict.finding().map(|finding| messages.headline(finding)).unwrap_or_default(),
             cause: race.cause,
-            is_allowed: options.allow_errors && outcome == Outcome::Error && verdict.problem().is_some(),
+            columns: race.columns,
+            is_allowed: options.allow_errors && outcome == Outcome::Error && verdict.problem().is_some()
+                || advice && !options.server.fail_on_advice,
             verdict,
         }
     }
@@ -152,6 +166,7 @@ impl ScenarioResult {
 
     pub(super) fn mark(&self) -> &'static str {
         match self.outcome {
+            _ if self.advice => "ADVICE",
             Outcome::Passed => "ok",
             Outcome::Failed => "FAIL",
             Outcome::Error => "ERROR",
@@ -220,11 +235,11 @@ fn recovery_seconds(run: &Run) -> Option<f64> {
     Some(commit.step.time.saturating_sub(fault.time).as_secs_f64())
 }
 
-/// Returns a command line that runs one scenario, and does not replace the file of accepted findings.
+/// Returns a command line that runs one scenario, and replaces neither the accepted findings nor the state.
 fn replay_command(arguments: impl Iterator<Item = String>, id: &str) -> String {
     let mut words = Vec::from_iter(arguments);
     let command = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
-    for option in ["--only", "--write-accepted"] {
+    for option in ["--only", "--write-accepted", "--state", "--shard"] {
         while let Some(old) = words.iter().position(|word| word.split('=').next() == Some(option)) {
             words.drain(old..=old + usize::from(words[old] == option));
         }

@@ -4,11 +4,12 @@ use std::fmt;
 
 use super::steps::shorten_text;
 use crate::http::is_secret_name;
-use crate::observation::changes::{Cell, Change, ChangedRow};
+use crate::observation::changes::{CURRENT_UNIX_TIME, Cell, Change, ChangedRow};
 use crate::observation::data::Column;
 use crate::observation::expected::{Comparison, Difference};
 
-const VALUE_SHOWN_MAX: usize = 40;
+/// A row's texts share the second length, but each gets at least the first.
+const TEXT_LENGTHS: [usize; 2] = [40, 300];
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -29,15 +30,13 @@ impl fmt::Display for Difference {
 }
 
 pub(super) fn describe_cells(row: &ChangedRow) -> String {
+    let length = TEXT_LENGTHS[0].max(TEXT_LENGTHS[1] / row.cells.len().max(1));
     let describe = |(column, cell): &(Column, Cell)| match cell {
+        Cell::Value(text) if text == CURRENT_UNIX_TIME => format!("{}=now", column.name),
         Cell::Value(text) if column.is_number() => format!("{}={text}", column.name),
         Cell::Value(_) if is_secret_name(&column.name) => format!("{}=***", column.name),
         Cell::Value(text) => {
-            format!(
-                "{}='{}'",
-                column.name,
-                shorten_text(text, VALUE_SHOWN_MAX).replace(char::is_control, " ")
-            )
+            format!("{}='{}'", column.name, shorten_text(text, length).replace(char::is_control, " "))
         }
         Cell::Null | Cell::Unchanged => format!("{}=NULL", column.name),
     };
@@ -56,10 +55,18 @@ pub(super) fn describe_row(row: &ChangedRow) -> String {
 
 pub(super) fn describe_samples(comparison: &Comparison) -> Vec<String> {
     let mut lines = Vec::new();
-    for sample in &comparison.samples {
-        let side = if sample.is_expected { "expected" } else { "found   " };
-        lines.extend(sample.rows.iter().map(|row| format!("{side} {}", describe_row(row))));
-        lines.extend((sample.omitted > 0).then(|| format!("{side} {} more", sample.omitted)));
+    for pair in comparison.samples.chunks(2) {
+        let texts =
+            Vec::from_iter(pair.iter().map(|sample| Vec::from_iter(sample.rows.iter().map(describe_row))));
+        // Rows that look the same refer to the rows of another table that differ.
+        if texts.first() == texts.get(1) && !lines.is_empty() {
+            continue;
+        }
+        for (sample, texts) in pair.iter().zip(texts) {
+            let side = if sample.is_expected { "expected" } else { "found   " };
+            lines.extend(texts.iter().map(|text| format!("{side} {text}")));
+            lines.extend((sample.omitted > 0).then(|| format!("{side} {} more", sample.omitted)));
+        }
     }
     lines
 }

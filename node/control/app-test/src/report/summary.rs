@@ -49,17 +49,27 @@ pub(crate) struct ServerSummary {
     pub(super) coverage: RequestCoverage,
     pub(crate) bookkeeping: BTreeSet<String>,
     hot_rows: Vec<HotRow>,
+    /// How the tests have failed, with the end of their output. They may not have sent all their requests.
+    pub(crate) tests_failure: Option<String>,
 }
 
 /// Returns whether two findings probably need the same fix.
 fn share_cause(one: &ScenarioResult, other: &ScenarioResult) -> bool {
-    let class = |it: &ScenarioResult| (it.problem, it.accepted, it.needs_several_writers == Some(true));
+    let class =
+        |it: &ScenarioResult| (it.problem, it.accepted, it.advice, it.needs_several_writers == Some(true));
     let [tables, other_tables] = [one, other].map(|it| it.verdict.comparison.tables());
     class(one) == class(other)
         && match one.problem {
+            // Advice is given once for all its routes.
+            _ if one.advice => {
+                one.fix == other.fix
+                    && one.verdict.finding().map(discriminant) == other.verdict.finding().map(discriminant)
+            }
             // These follow from how the server treats all its requests.
             Some(Problem::AppliedTwiceOnRetry | Problem::FailedButApplied) => true,
-            _ if one.cause.is_some() => one.cause == other.cause && tables == other_tables,
+            _ if one.cause.is_some() => {
+                one.cause == other.cause && (tables == other_tables || one.request == other.request)
+            }
             Some(Problem::NoRecovery | Problem::UnhandledError) => {
                 one.verdict.finding().map(discriminant) == other.verdict.finding().map(discriminant)
             }
@@ -70,10 +80,10 @@ fn share_cause(one: &ScenarioResult, other: &ScenarioResult) -> bool {
 fn harm(result: &ScenarioResult) -> impl Ord + use<> {
     let rank = BY_HARM.iter().position(|problem| result.problem == Some(*problem)).unwrap_or(BY_HARM.len());
     let has_impossible_responses = matches!(result.verdict.finding(), Some(Finding::BothAccepted { .. }));
-    (!result.is_failure(), result.outcome != Outcome::Failed, !has_impossible_responses, rank)
+    (!result.is_failure(), result.advice, result.outcome != Outcome::Failed, !has_impossible_responses, rank)
 }
 
-fn group_by_cause(scenarios: &[ScenarioResult]) -> Vec<Vec<&ScenarioResult>> {
+pub(super) fn group_by_cause(scenarios: &[ScenarioResult]) -> Vec<Vec<&ScenarioResult>> {
     let mut findings = Vec::from_iter(scenarios.iter().filter(|it| it.verdict.is_finding()));
     findings.sort_by_key(|result| harm(result));
     let mut groups = Vec::<Vec<&ScenarioResult>>::new();
@@ -103,6 +113,17 @@ fn describe_group(number: usize, group: &[&ScenarioResult]) -> Vec<String> {
         lines.extend(other.finding_line().map(|line| format!("   {line}  # {}", other.short_name)));
     }
     lines
+}
+
+fn summarize_group(number: usize, group: &[&ScenarioResult]) -> String {
+    let (first, requests) = (group[0], list(group.iter().map(|result| &result.short_name)));
+    let mark = match first {
+        ScenarioResult { accepted: true, .. } => "known ".to_owned(),
+        ScenarioResult { advice: true, .. } => String::new(),
+        _ => format!("{:<6}", first.mark()),
+    };
+    let writers = if first.needs_several_writers == Some(true) { ", only on several writers" } else { "" };
+    format!("{number:>3}. {mark}{}{writers}: {requests}", first.headline)
 }
 
 fn section(title: &str, lines: impl IntoIterator<Item = String>) -> Vec<String> {
@@ -155,13 +176,18 @@ impl ServerSummary {
         lines.extend(
             gaps.map(|(gap, names)| format!("  {}: Untested, because {}.", list(names), describe_gap(gap))),
         );
-        lines.push(if groups.is_empty() { "\nNo findings." } else { "\nFindings:" }.to_owned());
-        for (number, group) in (1..).zip(&groups) {
-            let (first, requests) = (group[0], list(group.iter().map(|result| &result.short_name)));
-            let mark = if first.accepted { "known" } else { first.mark() };
-            let writers =
-                if first.needs_several_writers == Some(true) { ", only on several writers" } else { "" };
-            lines.push(format!("{number:>3}. {mark:<6}{}{writers}: {requests}", first.headline));
+        lines.extend(
+            self.tests_failure
+                .iter()
+                .map(|_| "  The tests failed, so they may not have sent all their requests.".to_owned()),
+        );
+        let (advice, findings): (Vec<_>, Vec<_>) = (1..).zip(&groups).partition(|(_, group)| group[0].advice);
+        lines.push(if findings.is_empty() { "\nNo findings." } else { "\nFindings:" }.to_owned());
+        lines.extend(findings.into_iter().map(|(number, group)| summarize_group(number, group)));
+        lines.extend((!advice.is_empty()).then(|| "\nAdvice:".to_owned()));
+        for (number, group) in advice {
+            lines.push(summarize_group(number, group));
+            lines.extend(group[0].fix.iter().map(|fix| format!("     {fix}")));
         }
         lines.extend(self.describe_remarks(scenarios));
         lines

@@ -44,6 +44,8 @@ pub(super) fn name_requests(requests: &Requests) -> String {
         None => name.clone(),
         Some(Rival::Itself) => format!("{name} with itself"),
         Some(Rival::OtherKey) => format!("{name} with another idempotency key"),
+        Some(Rival::OtherUser) => format!("{name} with another user"),
+        Some(Rival::OtherValues) => format!("{name} with other values"),
         Some(Rival::Route(other)) if other == name => format!("{name} with a later one"),
         Some(Rival::Route(other)) => format!("{name} with {other}"),
     }

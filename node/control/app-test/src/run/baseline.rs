@@ -14,9 +14,9 @@ use crate::observation::run::{Execution, Run};
 use crate::observation::schedule::{Order, Preemption};
 use crate::observation::trace::Step;
 use crate::plan::RunPlan;
-use crate::process::last_lines;
+use crate::process::quote_output;
 
-/// Control runs start at least this far apart, so that times in seconds differ.
+/// Times in seconds differ between runs that start this far apart.
 const CONTROL_INTERVAL: Duration = Duration::from_millis(1_100);
 /// Each further control run skips this many more IDs. It is no multiple of a common step or page size.
 const SKIPPED_IDS: u64 = 37;
@@ -29,7 +29,8 @@ pub(crate) struct Baseline<W> {
     pub(super) confirmed: Confirmed,
     /// False once the application has turned out to depend on certain IDs.
     skips_ids: bool,
-    last_start: Instant,
+    /// When the first and the last control run began.
+    starts: [Instant; 2],
 }
 
 impl<W: Workload> Baseline<W> {
@@ -48,7 +49,7 @@ impl<W: Workload> Baseline<W> {
     ) -> Self {
         let controls = Controls::new(first, concurrency, &workload.context().options.ignore);
         let skips_ids = workload.contract().resets_data;
-        Self { workload, plan, controls, confirmed: Confirmed::default(), skips_ids, last_start: began }
+        Self { workload, plan, controls, confirmed: Confirmed::default(), skips_ids, starts: [began; 2] }
     }
 
     /// Returns how many control runs there must be before this difference is reported.
@@ -63,17 +64,21 @@ impl<W: Workload> Baseline<W> {
         }
     }
 
+    /// Returns whether a run that began then could differ from all control runs only because the clock has advanced.
+    pub(super) fn lacks_control_after(&self, began: Instant) -> bool {
+        let [first, last] = self.starts;
+        last < began && last < first + CONTROL_INTERVAL
+    }
+
     fn run_control(&mut self, skipped_ids: u64) -> Result<Run, TestError> {
         let number = self.controls.runs.len() as u64;
         let order =
             self.plan.order.map(|_| if number == 1 { Order::NewestFirst } else { Order::Random(number) });
-        self.workload
-            .context()
-            .interruption
-            .pause(CONTROL_INTERVAL.saturating_sub(self.last_start.elapsed()))?;
-        if self.workload.confirmation().spaces_all_controls {
-            self.last_start = Instant::now();
+        if self.workload.confirmation().spaces_controls {
+            let pause = CONTROL_INTERVAL.saturating_sub(self.starts[1].elapsed());
+            self.workload.context().interruption.pause(pause)?;
         }
+        self.starts[1] = Instant::now();
         self.workload.run(&RunPlan { order, skipped_ids, ..self.plan.clone() })
     }
 
@@ -167,7 +172,7 @@ pub(crate) fn require_success(execution: &Execution, subject: &str) -> Result<()
         true => ". It must exit when its work is done; if it needs longer, raise --timeout",
         false => "",
     };
-    let output: String = last_lines(&execution.output).iter().map(|line| format!("\n  {line}")).collect();
+    let output = quote_output(&execution.output);
     Err(TestError::Untestable(format!("{subject} {}{hint}{output}", execution.exit())))
 }
 

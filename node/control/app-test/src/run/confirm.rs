@@ -19,8 +19,9 @@ pub(crate) struct Confirmation {
     pub(crate) controls: usize,
     /// The number before a difference only in values is reported. The application may choose one of a few at random.
     pub(crate) controls_for_values: usize,
-    /// Whether each control run starts in another second than the previous one. Otherwise, only the second run does.
-    pub(crate) spaces_all_controls: bool,
+    /// Whether each control run waits for another second. Otherwise, a control run follows each run that has not passed,
+    /// and shows the values that have changed with the time.
+    pub(crate) spaces_controls: bool,
     /// Whether a finding must occur in every repetition, instead of in one.
     pub(crate) must_always_recur: bool,
     /// A race that takes this much longer than usual is stuck.

@@ -8,7 +8,7 @@ use tempfile::NamedTempFile;
 
 use super::Context;
 use super::activity::{Activity, QUIET_TIME, SETTLE_TIME_MAX};
-use super::scheduler::{BLOCKED_TIME, Scheduler};
+use super::scheduler::Scheduler;
 use crate::http::Response;
 use crate::links::{Links, with_links};
 use crate::observation::run::{Execution, Exit};
@@ -17,6 +17,10 @@ use crate::plan::{Action, Injection, RunPlan};
 use crate::{Cluster, SwitchoverStage, TestError};
 
 const TICK: Duration = Duration::from_millis(5);
+/// A shorter wait for a lock may be one for a background job.
+const LOCK_WAIT_TIME: Duration = Duration::from_millis(20);
+/// A rival that has used up its time gets at most the second value more, until it has been silent for the first.
+const RIVAL_OVERTIME: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(2)];
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a commit waits for a replica that is being added.
 const REPLICA_START_TIME: Duration = Duration::from_secs(2);
@@ -128,7 +132,7 @@ pub(crate) fn execute(
             operations,
             exits,
             duration,
-            output: supervisor.output,
+            output: supervisor.output.into_temp_path(),
             trace: supervisor.trace,
             steps_of_first_operation: supervisor.steps_of_first_operation,
             steps_before_settling: supervisor.steps_before_settling,
@@ -244,7 +248,9 @@ impl<'a> Supervisor<'a, '_> {
     pub(crate) fn wait_until_quiet(&mut self) -> Result<(), TestError> {
         let (began, deadline) = (Instant::now(), self.deadline);
         self.deadline = began + SETTLE_TIME_MAX + self.quiet_time();
-        self.follow_until(|this| Ok(this.activity.is_quiet(began, this.quiet_time())))?;
+        self.follow_until(|this| {
+            Ok(this.activity.is_quiet(began, this.quiet_time()) && this.links.has_caught_up())
+        })?;
         self.deadline = deadline + began.elapsed();
         Ok(())
     }
@@ -356,6 +362,7 @@ impl<'a> Supervisor<'a, '_> {
                 }
                 self.rival = Some(self.start(*rival)?);
                 self.running = None;
+                self.deadline += RIVAL_OVERTIME[1];
                 self.steps_of_first_operation = self.trace.steps.len();
                 // The step enters the trace when it is resumed, after the rival's statements.
                 self.held = Some((step, now));
@@ -382,6 +389,11 @@ impl<'a> Supervisor<'a, '_> {
         self.cluster.take_down(&self.cluster.instances()[instance])
     }
 
+    fn is_rival_blocked(&mut self) -> bool {
+        let running = self.running.filter(|(_, since)| since.elapsed() > LOCK_WAIT_TIME);
+        running.is_some_and(|(session, _)| self.links.has_lock_wait(session.instance))
+    }
+
     /// Resumes the held step once the rival has exited or is blocked, or once the replicas have started.
     fn end_hold(&mut self) -> Result<(), TestError> {
         let Some(waited) = self.held.as_ref().map(|(_, since)| since.elapsed()) else { return Ok(()) };
@@ -394,9 +406,12 @@ impl<'a> Supervisor<'a, '_> {
             Some(Action::Race { time, .. }) => {
                 // A request may continue after its response.
                 let is_silent = self.plan.quiet_time.is_none_or(|time| self.activity.last.elapsed() >= time);
-                self.rival.as_mut().map_or(Ok(None), |rival| rival.poll(false))?.is_some() && is_silent
-                    || self.running.is_some_and(|(_, since)| since.elapsed() > 2 * BLOCKED_TIME)
-                    || waited > *time
+                let has_exited = self.rival.as_mut().map_or(Ok(None), |rival| rival.poll(false))?.is_some();
+                let is_working = self.running.is_some() || self.activity.last.elapsed() < RIVAL_OVERTIME[0];
+                let overtime = if is_working { RIVAL_OVERTIME[1] } else { Duration::ZERO };
+                has_exited && is_silent && self.links.has_caught_up()
+                    || self.is_rival_blocked()
+                    || waited > *time + overtime
             }
             _ => false,
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use node_locks::RwLock;
 
@@ -13,7 +13,7 @@ use super::{Pipeline, Workload, timed};
 use crate::TestError;
 use crate::judge::Judge;
 use crate::judge::finding::Problem;
-use crate::judge::verdict::{Doubt, Verdict};
+use crate::judge::verdict::{Doubt, Outcome, Verdict};
 use crate::observation::expected::Expected;
 use crate::observation::run::{Exit, Run};
 use crate::plan::faults::{Effect, Fault, REPLICA_LAG};
@@ -38,6 +38,8 @@ struct FaultTrial<'a, 'b, W> {
     usual: Vec<Exit>,
     /// How many control runs the last verdict had.
     judged_controls: usize,
+    /// When the last run began.
+    began: Instant,
 }
 
 /// Runs up to `jobs` scenarios at a time, and reports them in order.
@@ -105,6 +107,7 @@ fn test_shared<W: Workload>(
         control: known.plan.clone(),
         usual: known.controls.runs.iter().map(|run| run.exits[0].clone()).collect(),
         judged_controls: 0,
+        began: Instant::now(),
     };
     drop(known);
     let must_always_recur = trial.workload.confirmation().must_always_recur;
@@ -144,6 +147,7 @@ impl<W: Workload> Trial for FaultTrial<'_, '_, W> {
             // This fails if an earlier fault has damaged the application.
             self.baseline.write().add_control()?;
         }
+        self.began = Instant::now();
         let mut plan = self.plan.clone();
         if repetition == REPETITIONS {
             plan.quiet_time = plan.quiet_time.map(|time| time.max(REPAIR_TIME));
@@ -158,9 +162,12 @@ impl<W: Workload> Trial for FaultTrial<'_, '_, W> {
     }
 
     fn add_control(&mut self, verdict: &Verdict) -> Result<bool, TestError> {
-        if !verdict.depends_on_controls()
-            || self.judged_controls >= self.baseline.read().required_controls(&verdict.comparison)
-        {
+        let is_needed = |known: &Baseline<W>| {
+            verdict.depends_on_controls()
+                && self.judged_controls < known.required_controls(&verdict.comparison)
+                || verdict.outcome() > Outcome::Passed && known.lacks_control_after(self.began)
+        };
+        if !is_needed(&self.baseline.read()) {
             return Ok(false);
         }
         let mut known = self.baseline.write();

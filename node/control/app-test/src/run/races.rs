@@ -1,7 +1,7 @@
 //! Forces races: one session is held while the other threads of its operation, or another operation, run.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crds::cluster::ClusterMode;
 
@@ -36,6 +36,8 @@ struct RaceTrial<'a, W> {
     has_one_writer: bool,
     /// The result of an earlier hold. One that is no worse will be discarded, and needs no confirmation.
     worst: Option<&'a Verdict>,
+    /// When the last run began.
+    began: Instant,
 }
 
 fn is_worse(verdict: &Verdict, other: Option<&Verdict>) -> bool {
@@ -104,7 +106,10 @@ impl<W: Workload> Races<W> {
         worst: Option<&Verdict>,
     ) -> Result<Judged, TestError> {
         let must_always_recur = self.workload.confirmation().must_always_recur;
-        confirm(&mut RaceTrial { races: self, hold, has_one_writer, worst }, must_always_recur)
+        confirm(
+            &mut RaceTrial { races: self, hold, has_one_writer, worst, began: Instant::now() },
+            must_always_recur,
+        )
     }
 
     /// Tries one hold on the writers that the application chooses. After a finding, it also tries one writer.
@@ -197,6 +202,7 @@ impl<W: Workload> RaceTrial<'_, W> {
 
 impl<W: Workload> Trial for RaceTrial<'_, W> {
     fn run(&mut self, _repetition: usize) -> Result<Run, TestError> {
+        self.began = Instant::now();
         let Races { workload, plan, orders, .. } = &*self.races;
         let retries = workload.context().retries();
         let plan = RunPlan { has_one_writer: self.has_one_writer, retries, ..plan.clone() };
@@ -228,11 +234,10 @@ impl<W: Workload> Trial for RaceTrial<'_, W> {
         if !(verdict.depends_on_controls() || is_premature) || !is_worse(verdict, self.worst) {
             return Ok(false);
         }
-        let incomplete = self
-            .races
-            .orders
-            .iter_mut()
-            .filter(|it| it.controls.runs.len() < it.required_controls(&verdict.comparison));
+        let incomplete = self.races.orders.iter_mut().filter(|it| {
+            it.controls.runs.len() < it.required_controls(&verdict.comparison)
+                || it.lacks_control_after(self.began)
+        });
         match incomplete.min_by_key(|baseline| baseline.controls.runs.len()) {
             Some(baseline) => baseline.add_control().map(|()| true),
             None => Ok(false),

@@ -29,7 +29,7 @@ const READ_TIMEOUTS_MAX: usize = 5;
 const IDLE_TIMEOUTS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(5)];
 const EARLY_TURNS: usize = 20;
 /// A statement that runs for this long beside an open transaction is taken to wait for its lock.
-pub(crate) const BLOCKED_TIME: Duration = Duration::from_millis(250);
+const BLOCKED_TIME: Duration = Duration::from_millis(250);
 /// After a session has waited for this long, it is next, as soon as the current one repeats an operation.
 const FAIR_WAIT: Duration = Duration::from_millis(500);
 /// After this long, it need not wait for that repetition.

@@ -28,7 +28,7 @@ pub(super) fn confirmation(context: &Context<'_>) -> Confirmation {
         initial_controls: 2,
         controls: 5,
         controls_for_values: 5,
-        spaces_all_controls: true,
+        spaces_controls: true,
         must_always_recur: false,
         stall_time: context.options.recovery_timeout(),
     }
@@ -90,7 +90,7 @@ pub(super) fn test<W: Workload>(
     }
     let (contract, evidence) = (baseline.workload.contract(), find_evidence(&baseline)?);
     let mut all = scenarios::plan(context.selection(), contract, baseline.controls.first(), &evidence, "");
-    all.retain(|scenario| pipeline.is_selected(&scenario.label));
+    all.retain(|scenario| context.is_selected(&scenario.label));
     let jobs = choose_jobs(&baseline, jobs, all.len());
     if !all.is_empty() {
         Progress::Faults { count: all.len(), jobs }.print();

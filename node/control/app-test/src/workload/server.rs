@@ -1,30 +1,35 @@
 //! Tests a server through the requests of its own tests (`docs/rfcs/0031-server-tests.md`).
 //!
 //! [`recording`] follows the tests, [`requests`] finds out what each request has done, [`replay`] sends it again, and
-//! [`course`] orders the scenarios.
+//! [`course`] shares the tasks among the [`worker`]s, each of which has the server or one of its [`copies`].
 //!
 //! Invariant: every recorded request appears in the report, as tested, read-only or untested.
 
 mod bookkeeping;
+mod clients;
+mod copies;
 mod course;
 mod process;
+mod recorder;
 mod recording;
 mod replay;
 mod requests;
+mod worker;
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::OnceLock;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use node_locks::Mutex;
 use tempfile::NamedTempFile;
 
 use self::bookkeeping::Bookkeeping;
-use self::course::Course;
+use self::course::{Course, Recorded};
 use self::process::{ServerProcess, free_address, is_listening};
+use self::recorder::PromptRequests;
 use super::command;
 use crate::databases::{DatabaseOptions, Databases};
+use crate::history::History;
 use crate::http::Proxy;
 use crate::judge::coverage::{Coverage, Gap};
 use crate::observation::changes::Changes;
@@ -34,7 +39,7 @@ use crate::process::Process;
 use crate::report::Progress;
 use crate::run::baseline::{require_known_names, require_true};
 use crate::run::{Context, Pipeline};
-use crate::{Cluster, TestError, plan, watchdog};
+use crate::{Cluster, TestError, watchdog};
 
 struct Server<'a> {
     context: &'a Context<'a>,
@@ -44,6 +49,7 @@ struct Server<'a> {
     process: Mutex<Option<ServerProcess>>,
     databases: &'a Databases<'a>,
     polls: OnceLock<Polls>,
+    prompt_requests: Mutex<PromptRequests>,
 }
 
 impl Server<'_> {
@@ -61,7 +67,7 @@ impl Server<'_> {
     /// Returns false if the test has not started the server.
     fn restart(&self) -> Result<bool, TestError> {
         match self.process.lock().as_mut() {
-            Some(process) => process.start(self.context, self.cluster, &self.url()).map(|()| true),
+            Some(process) => process.start(self.context, self.cluster, self.context.timeout).map(|()| true),
             None => Ok(false),
         }
     }
@@ -85,8 +91,12 @@ impl Server<'_> {
     }
 }
 
-/// `reset_databases` are those of a running cluster that the test may reset.
-pub(super) fn test(pipeline: &mut Pipeline<'_, '_>, reset_databases: &[String]) -> Result<(), TestError> {
+/// `reset_databases` are those of a running cluster that the test may reset. `jobs` is the value of `--jobs`.
+pub(super) fn test(
+    pipeline: &mut Pipeline<'_, '_>,
+    reset_databases: &[String],
+    jobs: Option<usize>,
+) -> Result<(), TestError> {
     let context = pipeline.context;
     let (options, platform) = (&context.options.server, context.platform);
     if platform.is_temporary() && options.serve.is_none() {
@@ -99,20 +109,29 @@ pub(super) fn test(pipeline: &mut Pipeline<'_, '_>, reset_databases: &[String]) 
             "a server's test resets its data before each scenario. If that is acceptable, name the database with --reset-database".into(),
         ));
     }
+    if options.server.is_some() && jobs.is_some_and(|jobs| jobs > 1) {
+        return Err(TestError::Untestable(
+            "copies of the server cannot share the address of --server: remove it, or --jobs".into(),
+        ));
+    }
+    let mut history = options.state.as_deref().map_or(Ok(History::default()), History::read)?;
+    // This finds a wrong path early.
+    options.state.iter().try_for_each(|path| history.write(path))?;
     if pipeline.report.server.is_some() {
         // With --mode both, each mode has the whole time.
         pipeline.deadline = context.options.time_limit().map(|limit| Instant::now() + limit);
     }
     let (cluster, address) = (platform.open()?, options.server.clone().map_or_else(free_address, Ok)?);
-    let process =
-        options.serve.as_ref().map(|script| ServerProcess::new(script, address.clone())).transpose()?;
-    if process.is_none() && !is_listening(&address) {
+    if options.serve.is_none() && !is_listening(&address) {
         return Err(TestError::Untestable(format!("no server listens on {address}")));
     }
     let cannot_listen =
         |error| TestError::Untestable(format!("the proxy cannot listen on {}: {error}", options.listen));
-    let proxy =
-        Proxy::start(options.listen, address, context.options.recovery_timeout()).map_err(cannot_listen)?;
+    let proxy = Proxy::start(options.listen, address.clone(), context.options.recovery_timeout())
+        .map_err(cannot_listen)?;
+    let url = process::url_of(proxy.address);
+    let process =
+        options.serve.as_ref().map(|script| ServerProcess::new(script, address, url, 0)).transpose()?;
     let databases = DatabaseOptions {
         cluster: &*cluster,
         is_temporary: platform.is_temporary(),
@@ -122,10 +141,14 @@ pub(super) fn test(pipeline: &mut Pipeline<'_, '_>, reset_databases: &[String]) 
         interruption: context.interruption.clone(),
     };
     Databases::manage(databases, |databases| {
-        let process = Mutex::new(process);
+        let (process, polls, prompt_requests) = (Mutex::new(process), OnceLock::new(), Mutex::default());
         let server =
-            Server { context, cluster: &*cluster, proxy, process, databases, polls: OnceLock::new() };
-        let result = server.restart().and_then(|_| record_and_test(pipeline, &server));
+            Server { context, cluster: &*cluster, proxy, process, databases, polls, prompt_requests };
+        let began = Instant::now();
+        let result = server
+            .restart()
+            .and_then(|_| record_and_test(pipeline, &server, &mut history, jobs, began.elapsed()));
+        let result = result.and(options.state.iter().try_for_each(|path| history.write(path)));
         drop(server.process.lock().take());
         watchdog::end_processes();
         databases.await_requests(|| server.proxy.drain());
@@ -133,7 +156,14 @@ pub(super) fn test(pipeline: &mut Pipeline<'_, '_>, reset_databases: &[String]) 
     })
 }
 
-fn record_and_test(pipeline: &mut Pipeline<'_, '_>, server: &Server<'_>) -> Result<(), TestError> {
+/// `start_time` is how long the server took to start.
+fn record_and_test(
+    pipeline: &mut Pipeline<'_, '_>,
+    server: &Server<'_>,
+    history: &mut History,
+    jobs: Option<usize>,
+    start_time: Duration,
+) -> Result<(), TestError> {
     let (polls, states, idle) = recording::watch_idle_server(server)?;
     server.polls.get_or_init(|| polls);
     Progress::Recording { url: &server.url() }.print();
@@ -143,20 +173,19 @@ fn record_and_test(pipeline: &mut Pipeline<'_, '_>, server: &Server<'_>) -> Resu
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.add(&Changes::between(&read(&states[0])?, &read(&states[1])?, false, jiff::Timestamp::now()));
     let (requests, replayables) = requests::analyze(server, recording.exchanges, &bookkeeping, &definitions)?;
-    let writers = plan::requests::writers(&requests);
-    let mut course = Course {
-        pipeline,
-        server,
-        requests: &requests,
-        replayables: &replayables,
-        initial: &states[1],
-        baselines: BTreeMap::new(),
-        faults: Vec::new(),
-        main: None,
-        tallies: BTreeMap::new(),
-    };
-    let result = if !writers.is_empty() {
-        course.run(&writers, recording.has_replica_reads)
+    let (tallies, result) = if requests.iter().any(|request| !request.tables.is_empty()) {
+        recording.failure.iter().for_each(|text| Progress::FailedTests(text).print());
+        let recorded = Recorded {
+            requests: &requests,
+            replayables: &replayables,
+            clients: &recording.clients,
+            initial: &states[1],
+            has_replica_reads: recording.has_replica_reads,
+            have_tests_failed: recording.failure.is_some(),
+        };
+        let course = Course::new(pipeline, server, recorded, history);
+        let result = copies::run_course(&course, server, jobs, start_time);
+        course.finish(result, history)
     } else {
         let reason = match requests.is_empty() && recording.others.is_empty() {
             true => {
@@ -166,10 +195,12 @@ fn record_and_test(pipeline: &mut Pipeline<'_, '_>, server: &Server<'_>) -> Resu
                 "no request changed any data. The server must use this cluster, which --serve passes in $DATABASE_URL"
             }
         };
-        Err(TestError::Untestable(format!("nothing was exercised, because {reason}")))
+        let text =
+            recording.failure.clone().unwrap_or_else(|| format!("nothing was exercised, because {reason}"));
+        (Default::default(), Err(TestError::Untestable(text)))
     };
-    let (mode, tallies) = (server.context.platform.mode(), course.tallies);
-    let summary = course.pipeline.report.server.get_or_insert_default();
+    let (mode, summary) = (server.context.platform.mode(), pipeline.report.server.get_or_insert_default());
+    summary.tests_failure = summary.tests_failure.take().or(recording.failure);
     for (name, coverage) in &recording.others {
         summary.add_requests(mode, name, *coverage, 1);
     }

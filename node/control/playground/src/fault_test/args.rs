@@ -11,8 +11,7 @@ use crate::temporary_cluster::FixtureArgs;
     mut_arg("command", |arg| arg.required_unless_present("urls")),
     mut_arg("reset", |arg| arg.requires("urls")),
     mut_arg("reset_databases", |arg| arg.requires("urls")),
-    mut_arg("restore", |arg| arg.requires("urls")),
-    mut_arg("jobs", |arg| arg.conflicts_with("has_server"))
+    mut_arg("restore", |arg| arg.requires("urls"))
 )]
 pub(crate) struct TestArgs {
     #[command(flatten)]
@@ -20,8 +19,8 @@ pub(crate) struct TestArgs {
     /// Cluster mode to test. Default: the manifest's, or single-master.
     #[arg(long, value_enum)]
     mode: Option<TestMode>,
-    /// How many fault scenarios run at the same time. Default: one, or several if the test is long and two simultaneous runs
-    /// succeed.
+    /// How many scenarios run at the same time, each on its own cluster. Default: one, or several if the test is long and
+    /// they do not disturb each other.
     #[arg(short, long, value_name = "N", value_parser = value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
     /// Test a running cluster instead of a temporary one. Pass mysql://USER:PASSWORD@HOST:PORT/DATABASE for its cluster

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
@@ -14,9 +14,9 @@ use crds::realism::{RealismSpec, max_failover_delay};
 use mysql::Conn;
 use node_api::blue_green::{DeploymentState, DeploymentStatus};
 use node_app_test::{
-    Cluster, Endpoints, Interruption, OPT_IN_PARAMETER, Platform, STALE_ENDPOINT_SECONDS, SwitchoverStage,
-    Test, TestError,
+    Cluster, Endpoints, OPT_IN_PARAMETER, Platform, STALE_ENDPOINT_SECONDS, SwitchoverStage, Test, TestError,
 };
+use node_locks::Mutex;
 use node_mysql_client::TlsPolicy;
 use node_setup::sql::SqlError;
 use tempfile::TempDir;
@@ -31,7 +31,7 @@ use crate::temporary_cluster::{
     ClusterDirectory, ClusterLauncher, DATA_DIR_VARIABLE, Fixture, Processes, READY_TIMEOUT, address,
 };
 
-const SNAPSHOT: &str = "initial";
+const SNAPSHOT: &str = "test";
 
 pub(super) struct TemporaryClusters<'a> {
     launcher: ClusterLauncher<'a>,
@@ -62,9 +62,8 @@ impl<'a> TemporaryClusters<'a> {
         if let Some(script) = &args.fixture.setup {
             test.run_setup(&clusters, &cluster, script)?;
         }
-        let request = ControlRequest::Snapshot { name: Some(SNAPSHOT.into()), hidden: false };
-        send_request(&cluster.directory.layout, &request).map_err(TestError::platform)?;
-        fs::rename(cluster.directory.layout.snapshots_dir().join(SNAPSHOT), clusters.snapshot())?;
+        fs::rename(cluster.take_snapshot()?, clusters.snapshot())?;
+        drop(cluster);
         Ok(clusters)
     }
 
@@ -72,12 +71,17 @@ impl<'a> TemporaryClusters<'a> {
         self.dir.path().join(SNAPSHOT)
     }
 
-    fn start(&self, up_options: &[&OsStr], user: Option<&String>) -> Result<TemporaryCluster<'a>, TestError> {
+    fn start_from(&self, snapshot: &Path) -> Result<Box<dyn Cluster + '_>, TestError> {
+        let up_options = ["--skip-verification".as_ref(), "--from-snapshot".as_ref(), snapshot.as_os_str()];
+        Ok(Box::new(self.start(&up_options, self.user)?))
+    }
+
+    fn start(&self, up_options: &[&OsStr], user: Option<&String>) -> Result<TemporaryCluster<'_>, TestError> {
         let (directory, status) = self.launcher.start(temporary_dir()?, up_options)?;
-        let (endpoints, fixture) = (self.launcher.endpoints(&status, user), self.launcher.fixture);
+        let endpoints = self.launcher.endpoints(&status, user);
         let instances = status.instances.iter().map(|instance| instance.name.clone()).collect();
-        let (interruption, green) = (self.launcher.interruption.clone(), OnceLock::new());
-        Ok(TemporaryCluster { green, directory, fixture, interruption, status, instances, endpoints })
+        let (green, snapshot) = (OnceLock::new(), Mutex::default());
+        Ok(TemporaryCluster { green, directory, clusters: self, snapshot, status, instances, endpoints })
     }
 }
 
@@ -129,9 +133,7 @@ impl Platform for TemporaryClusters<'_> {
         max_failover_delay(&parameters) + Duration::from_secs(stale.unwrap_or(0))
     }
     fn open(&self) -> Result<Box<dyn Cluster + '_>, TestError> {
-        let snapshot = self.snapshot();
-        let up_options = ["--skip-verification".as_ref(), "--from-snapshot".as_ref(), snapshot.as_os_str()];
-        Ok(Box::new(self.start(&up_options, self.user)?))
+        self.start_from(&self.snapshot())
     }
 }
 
@@ -152,8 +154,9 @@ struct TemporaryCluster<'a> {
     /// It is dropped before the directory that contains it.
     green: OnceLock<GreenCluster<'a>>,
     directory: ClusterDirectory<'a>,
-    fixture: &'a Fixture,
-    interruption: Interruption,
+    clusters: &'a TemporaryClusters<'a>,
+    /// The snapshot from which its copies start.
+    snapshot: Mutex<Option<PathBuf>>,
     /// As of the start.
     status: StatusReport,
     instances: Vec<String>,
@@ -161,10 +164,17 @@ struct TemporaryCluster<'a> {
 }
 
 impl<'a> TemporaryCluster<'a> {
+    fn take_snapshot(&self) -> Result<PathBuf, TestError> {
+        let request = ControlRequest::Snapshot { name: Some(SNAPSHOT.into()), hidden: false };
+        send_request(&self.directory.layout, &request).map_err(TestError::platform)?;
+        Ok(self.directory.layout.snapshots_dir().join(SNAPSHOT))
+    }
+
     fn start_green(&self) -> Result<GreenCluster<'a>, TestError> {
         let ClusterDirectory { processes, layout, .. } = &self.directory;
-        let new = NewDeployment::begin(layout, &GreenOptions::default(), self.fixture.check)
-            .map_err(TestError::platform)?;
+        let new =
+            NewDeployment::begin(layout, &GreenOptions::default(), self.clusters.launcher.fixture.check)
+                .map_err(TestError::platform)?;
         let (deployment, mut up) = (new.deployment.clone(), Command::new(process::current_binary()?));
         up.args(["playground", "up", "--data-dir"]).arg(deployment.green.root()).args(&new.up_arguments);
         new.clone_blue().map_err(TestError::platform)?;
@@ -205,6 +215,13 @@ impl Cluster for TemporaryCluster<'_> {
     fn bring_back(&self, instance: &str) -> Result<(), TestError> {
         self.request(ProcessAction::Start, instance)
     }
+    fn open_copy(&self) -> Result<Box<dyn Cluster + '_>, TestError> {
+        let mut known = self.snapshot.lock();
+        let snapshot = known.take().map_or_else(|| self.take_snapshot(), Ok)?;
+        *known = Some(snapshot.clone());
+        drop(known);
+        self.clusters.start_from(&snapshot)
+    }
     fn switch_over(&self, stage: SwitchoverStage) -> Result<(), TestError> {
         if stage == SwitchoverStage::Prepared {
             _ = self.green.set(self.start_green()?);
@@ -214,7 +231,7 @@ impl Cluster for TemporaryCluster<'_> {
             deployment.request_switchover(READY_TIMEOUT).map_err(TestError::platform)?;
         }
         let (mut controller, began) = (deployment.controller(), Instant::now());
-        self.interruption.wait_for(|| {
+        self.clusters.launcher.interruption.wait_for(|| {
             let DeploymentStatus { state, details, is_decided, .. } = controller.status();
             let has_failed =
                 matches!(state, DeploymentState::InvalidConfiguration | DeploymentState::SwitchoverFailed);

@@ -93,6 +93,7 @@ impl Database {
                 is_primary,
                 is_unique: false,
                 is_generated: false,
+                is_flag: false,
                 outline_of: None,
             };
             let row = |(id, value): (i64, i64)| vec![Some(id.to_string()), Some(value.to_string())];
@@ -244,7 +245,7 @@ pub(crate) fn run_script(script: &str, seed: i64, has_check: bool) -> Run {
         operations: vec![0; interpreter.exits.len()],
         exits: interpreter.exits,
         duration: Duration::ZERO,
-        output: NamedTempFile::new().unwrap(),
+        output: NamedTempFile::new().unwrap().into_temp_path(),
         steps_of_first_operation: interpreter.steps_of_first_operation.unwrap_or(usize::MAX),
         steps_before_settling: usize::MAX,
         trace: interpreter.trace,

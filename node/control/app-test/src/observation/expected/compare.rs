@@ -9,6 +9,7 @@ use super::{
 };
 use crate::observation::changes::{Cell, Change, ChangedRow, Changes, Row, TableChanges, round};
 use crate::observation::data::{Column, ColumnKind};
+use crate::observation::sql_text::words_of;
 
 const ROWS_SHOWN_MAX: usize = 3;
 /// Words in the names of tables and columns that a correct retry may change. No experiment can tell a second attempt
@@ -32,6 +33,7 @@ pub(crate) enum Difference {
 /// Some of the rows of one table that only the control runs have, or only the judged run.
 #[derive(Clone, Debug)]
 pub(crate) struct RowSample {
+    table: String,
     pub(crate) is_expected: bool,
     pub(crate) rows: Vec<ChangedRow>,
     pub(crate) omitted: usize,
@@ -40,6 +42,7 @@ pub(crate) struct RowSample {
 #[derive(Clone, Default)]
 pub(crate) struct Comparison {
     pub(crate) differences: Vec<Difference>,
+    /// Each expected sample is followed by the one that was found instead.
     pub(crate) samples: Vec<RowSample>,
     /// The tables and columns that differ in a way that a correct program's error handling could explain.
     pub(crate) undecided: BTreeSet<String>,
@@ -58,6 +61,23 @@ impl Comparison {
 
     pub(crate) fn differing_rows(&self) -> usize {
         self.samples.iter().map(|sample| sample.rows.len() + sample.omitted).sum()
+    }
+
+    /// Puts the differences and the rows into the order of these tables. The first that a run writes tends to be the cause.
+    pub(crate) fn sort_by_tables(&mut self, tables: &[&str]) {
+        let rank = |name: &str| {
+            tables.iter().position(|table| name.split('.').next() == Some(table)).unwrap_or(tables.len())
+        };
+        self.samples.sort_by_key(|sample| rank(&sample.table));
+        self.differences.sort_by_key(|difference| match difference {
+            Difference::RowCount { table, .. } => (false, rank(table)),
+            Difference::Sum { column: name, .. }
+            | Difference::OtherValues { column: name }
+            | Difference::DuplicateReference { column: name }
+            | Difference::OtherRows { table: name }
+            | Difference::OtherColumns { table: name }
+            | Difference::MissingTable { table: name } => (true, rank(name)),
+        });
     }
 
     pub(crate) fn tables(&self) -> BTreeSet<String> {
@@ -82,14 +102,7 @@ impl Comparison {
 
 /// Returns whether a name in snake case or camel case contains one of the words.
 fn has_word(name: &str, words: &[&str]) -> bool {
-    let mut separated = String::new();
-    for letter in name.chars() {
-        if letter.is_uppercase() && separated.ends_with(char::is_lowercase) {
-            separated.push('_');
-        }
-        separated.push(letter);
-    }
-    separated.to_lowercase().split('_').any(|word| words.contains(&word))
+    words_of(name).iter().any(|word| words.contains(&word.as_str()))
 }
 
 /// Returns the columns that may count attempts, and those for a text or a time that no run without faults sets.
@@ -127,6 +140,26 @@ fn unmatched(rows: &[(usize, Row)], others: &[(usize, Row)]) -> Vec<usize> {
     let mut has_partner =
         |row| counts.get_mut(row).filter(|count| **count > 0).map(|count| *count -= 1).is_some();
     rows.iter().filter(|(_, row)| !has_partner(row)).map(|(index, _)| *index).collect()
+}
+
+/// Returns the names of the columns that tell the missing rows from the additional ones, or none if a side is empty.
+fn differing_columns(
+    runs: [&TableChanges; 2],
+    change: Change,
+    positions: [&[usize]; 2],
+    precisions: &[Precision],
+    known: Option<usize>,
+) -> BTreeSet<String> {
+    let rows = [0, 1].map(|side| {
+        Vec::from_iter(positions[side].iter().map(|it| project(&runs[side].rows(change)[*it], precisions)))
+    });
+    let values = |side: usize, index: usize| BTreeSet::from_iter(rows[side].iter().map(|row| &row[index]));
+    let differing =
+        (0..precisions.len()).filter(|index| known == Some(*index) || values(0, *index) != values(1, *index));
+    differing
+        .filter(|_| rows.iter().all(|side| !side.is_empty()))
+        .map(|index| runs[0].columns[index].name.clone())
+        .collect()
 }
 
 /// One table in the first run without faults and in the judged run, each as stored and with resolved references.
@@ -212,14 +245,25 @@ impl TablePair<'_> {
                 expected.len() == actual.len() && values(&expected, *index) != values(&actual, *index)
             })
         };
+        let differing = differing_columns(
+            [self.expected[1], self.actual[1]],
+            change,
+            [&missing, &extra],
+            &precisions,
+            column,
+        );
         for (is_expected, run, positions) in
             [(true, self.expected[0], missing), (false, self.actual[0], extra)]
         {
-            let shown = positions.iter().take(ROWS_SHOWN_MAX);
-            let rows =
-                shown.map(|index| run.changed_row(self.name, change, &run.rows(change)[*index])).collect();
+            let to_row = |index: &usize| {
+                let mut row = run.changed_row(self.name, change, &run.rows(change)[*index]);
+                row.cells
+                    .retain(|(it, _)| differing.is_empty() || it.is_primary || differing.contains(&it.name));
+                row
+            };
+            let rows = positions.iter().take(ROWS_SHOWN_MAX).map(to_row).collect();
             let omitted = positions.len().saturating_sub(ROWS_SHOWN_MAX);
-            result.samples.push(RowSample { is_expected, rows, omitted });
+            result.samples.push(RowSample { table: self.name.table.clone(), is_expected, rows, omitted });
         }
         Some(match column {
             Some(index) => Difference::OtherValues { column: self.label(index) },

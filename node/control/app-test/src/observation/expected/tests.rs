@@ -26,6 +26,7 @@ fn table(header: &str, rows: &[String]) -> Arc<Table> {
         is_primary: index == 0,
         is_unique: false,
         is_generated: false,
+        is_flag: false,
         outline_of: None,
     };
     let row = |row: &String| row.split(' ').map(|it| (it != "NULL").then(|| it.to_owned())).collect();

@@ -9,7 +9,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use node_sql_types::schema::TableName;
 
-use crate::observation::changes::{Cell, Change, Changes};
+use crate::observation::changes::{CURRENT_UNIX_TIME, Cell, Change, Changes};
 use crate::observation::data::{Column, Table, Tables};
 use crate::observation::expected::is_named;
 
@@ -17,8 +17,6 @@ use crate::observation::expected::is_named;
 const CLOCK_MARGIN_SECONDS: i64 = 2;
 /// A local time differs from UTC by a multiple of the first value, and by at most the second.
 const ZONE_SECONDS: [i64; 2] = [15 * 60, 14 * 3_600];
-/// Replaces the current time where a row had none. It is also a number.
-const NOW: &str = "1";
 
 /// Tables and columns whose changes are not compared.
 #[derive(Clone, Default)]
@@ -128,7 +126,10 @@ impl Bookkeeping {
                     let is_refreshed = is_now && had_time && !self.compared.contains(name);
                     match old_value {
                         Some(old) if is_ignored(column) || is_refreshed => value.clone_from(old),
-                        _ if is_now => *value = Some(if column.is_number() { NOW } else { "now" }.to_owned()),
+                        _ if is_now => {
+                            *value =
+                                Some(if column.is_number() { CURRENT_UNIX_TIME } else { "now" }.to_owned())
+                        }
                         _ => {}
                     }
                 }

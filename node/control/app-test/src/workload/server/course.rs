@@ -1,248 +1,292 @@
-//! The scenarios of a server's test, in order of likely harm, and what it takes to keep each request working.
+//! The tasks of a server's test: which worker runs which, and what they have come to.
 
-mod faults;
-mod races;
-
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use node_locks::Mutex;
 
 use super::Server;
-use super::replay::{Approach, Replay};
+use super::clients::Clients;
 use super::requests::Replayable;
 use crate::TestError;
 use crate::databases::State;
-use crate::http::Meaning;
+use crate::history::{History, Record, TaskResult};
 use crate::judge::coverage::{Gap, Tally};
-use crate::judge::finding::Finding;
-use crate::judge::verdict::{Doubt, Outcome};
-use crate::observation::run::Run;
+use crate::judge::operation::{has_retried_deadlock, unretried_deadlock};
 use crate::plan::label::Label;
-use crate::plan::requests::{self, Candidate, Priority, RecordedRequest, Role};
-use crate::plan::scenarios::Scenario;
-use crate::plan::{RunPlan, Selection, SkipReason};
+use crate::plan::requests::{Priority, RecordedRequest, writers};
+use crate::plan::tasks::{Task, TaskPlanner, Work};
 use crate::report::Progress;
-use crate::run::baseline::Baseline;
 use crate::run::confirm::Judged;
-use crate::run::{Pipeline, Workload, timed};
+use crate::run::{Context, Pipeline};
 
-/// What a request needed to work without a fault again.
-#[derive(Clone, Copy, PartialEq)]
-enum Remedy {
-    Nothing,
-    /// The test has closed the server's connections, or has restarted it.
-    Recovery,
-    /// It now comes from another run of the tests, or is no longer tested.
-    Replacement,
-}
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
+/// A request whose runs repeat the tests for longer than this would use up the time of all others.
+const REPEATED_TESTS_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A kind of request is named by its position in `requests` and `replayables`.
-pub(super) struct Course<'a, 'p, 'r> {
-    pub(super) pipeline: &'a mut Pipeline<'p, 'r>,
-    pub(super) server: &'a Server<'a>,
+pub(super) struct Recorded<'a> {
     pub(super) requests: &'a [RecordedRequest],
     pub(super) replayables: &'a [Replayable],
+    pub(super) clients: &'a Clients,
     pub(super) initial: &'a Arc<State>,
-    /// The control runs of each kind that can be tested.
-    pub(super) baselines: BTreeMap<usize, Baseline<Replay<'a>>>,
-    /// The scenarios that have not run yet, each with its kind.
-    pub(super) faults: Vec<(usize, Priority, Scenario)>,
-    /// The kind at which the faults of the cluster are aimed.
-    pub(super) main: Option<usize>,
-    pub(super) tallies: BTreeMap<usize, Tally>,
+    pub(super) has_replica_reads: bool,
+    pub(super) have_tests_failed: bool,
 }
 
-impl<'a> Course<'a, '_, '_> {
-    pub(super) fn run(&mut self, writers: &[usize], has_replica_reads: bool) -> Result<(), TestError> {
-        let mut candidates = requests::candidates(self.requests);
-        let mut slow = Vec::new();
-        for &kind in writers {
-            if !self.prepare(kind, Approach::Reset)? {
-                slow.push(kind);
-                continue;
-            }
-            self.test_faults(Priority::Commit)?;
-            let is_refusal = |it: &mut Candidate| it.has_refusal && it.kinds[0] == kind;
-            for candidate in candidates.extract_if(.., is_refusal) {
-                self.test_race(&candidate)?;
-            }
-            self.test_repetition_and_cluster(kind)?;
+impl Recorded<'_> {
+    pub(super) fn is_costly_to_reach(&self, kind: usize) -> bool {
+        self.replayables[kind].offset > REPEATED_TESTS_TIME_MAX
+    }
+}
+
+/// What a kind of request has turned out to need. Each value is tried after the previous one.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    #[default]
+    Nothing,
+    /// The server that has recorded it, instead of a copy.
+    FirstServer,
+    /// Each run must repeat the earlier tests.
+    Tests,
+    /// Nothing makes it work again.
+    Unknown,
+}
+
+pub(super) struct ScenarioRun {
+    pub(super) label: Label,
+    pub(super) judged: Judged,
+    pub(super) took: Duration,
+}
+
+/// What a worker has done with a task.
+#[derive(Default)]
+pub(super) struct Completion {
+    pub(super) tally: Tally,
+    pub(super) scenarios: Vec<ScenarioRun>,
+}
+
+/// Which tasks a worker takes.
+pub(super) struct Preference<'a> {
+    pub(super) is_first: bool,
+    pub(super) has_copies: bool,
+    /// Returns whether it has the control runs of a kind.
+    pub(super) knows: &'a dyn Fn(usize) -> bool,
+}
+
+struct Results<'a, 'p, 'r> {
+    pipeline: &'a mut Pipeline<'p, 'r>,
+    /// The number of scenarios that the report had before.
+    start: usize,
+    /// By task, with the positions of its scenarios in the report.
+    recorded: BTreeMap<usize, (Tally, Range<usize>)>,
+    /// The deadlocks at last writes are judged together, because any of them may show that the server retries.
+    deferred: BTreeMap<usize, Completion>,
+    last_progress: Instant,
+}
+
+pub(super) struct Course<'a, 'p, 'r> {
+    context: &'a Context<'a>,
+    pub(super) recorded: Recorded<'a>,
+    pub(super) tasks: Vec<Task>,
+    pub(super) deadline: Option<Instant>,
+    began: Instant,
+    /// The positions of the tasks that no worker has taken.
+    pending: Mutex<BTreeSet<usize>>,
+    needs: Mutex<BTreeMap<usize, Need>>,
+    results: Mutex<Results<'a, 'p, 'r>>,
+}
+
+impl<'a, 'p, 'r> Course<'a, 'p, 'r> {
+    pub(super) fn new(
+        pipeline: &'a mut Pipeline<'p, 'r>,
+        server: &'a Server<'a>,
+        recorded: Recorded<'a>,
+        history: &History,
+    ) -> Self {
+        let (context, polls) = (server.context, &server.polls.get().cloned().unwrap_or_default());
+        let settings =
+            &format!("{} {}", context.platform.mode().argument(), context.options.verdict_settings());
+        let Recorded { requests, has_replica_reads, .. } = recorded;
+        let tasks = TaskPlanner { requests, polls, has_replica_reads, settings, history }.plan();
+        let is_own = |index: &usize| {
+            context.options.server.shard.is_none_or(|it| it.has_route(&requests[tasks[*index].kind].name))
+        };
+        let pending = Mutex::new((0..tasks.len()).filter(is_own).collect());
+        let (deadline, start, began) = (pipeline.deadline, pipeline.report.len(), Instant::now());
+        let results = Results {
+            pipeline,
+            start,
+            recorded: BTreeMap::new(),
+            deferred: BTreeMap::new(),
+            last_progress: began,
+        };
+        Self {
+            context,
+            recorded,
+            tasks,
+            deadline,
+            began,
+            pending,
+            needs: Mutex::default(),
+            results: Mutex::new(results),
         }
-        self.test_last_writes()?;
-        candidates.retain(|it| {
-            it.kinds.iter().all(|kind| !slow.contains(kind)) && self.baselines.contains_key(&it.kinds[0])
-        });
-        for kind in slow {
-            let id = &self.replayables[kind].id;
-            let can_restart = self.server.context.options.server.serve.is_some();
-            if self.prepare(kind, Approach::Tests(id.clone()))?
-                || can_restart && self.prepare(kind, Approach::Restart(id.clone()))?
-            {
-                self.test_faults(Priority::Commit)?;
-                self.test_repetition_and_cluster(kind)?;
-            } else {
-                self.give_up(kind);
-            }
+    }
+
+    pub(super) fn is_out_of_time(&self) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+
+    pub(super) fn count_pending(&self, matches: impl Fn(&Work) -> bool) -> usize {
+        self.pending.lock().iter().filter(|index| matches(&self.tasks[**index].work)).count()
+    }
+
+    /// Returns the kinds that get faults, starting with those that change the most tables.
+    pub(super) fn faulted_kinds(&self) -> impl Iterator<Item = usize> {
+        writers(self.recorded.requests).into_iter().filter(|kind| self.recorded.requests[*kind].gets_faults())
+    }
+
+    pub(super) fn need(&self, kind: usize) -> Need {
+        self.needs.lock().get(&kind).copied().unwrap_or_default()
+    }
+
+    pub(super) fn raise_need(&self, kind: usize, need: Need) {
+        self.needs.lock().entry(kind).and_modify(|known| *known = need.max(*known)).or_insert(need);
+    }
+
+    /// Returns the position of the task that a worker should run now.
+    pub(super) fn take(&self, Preference { is_first, has_copies, knows }: Preference<'_>) -> Option<usize> {
+        let mut pending = self.pending.lock();
+        // A fault of the cluster can be aimed at any request.
+        let cluster_need = self.faulted_kinds().map(|kind| self.need(kind)).min().unwrap_or_default();
+        let order = |index: &usize| {
+            let Task { kind, work, group, .. } = &self.tasks[*index];
+            let (need, is_long) = (self.need(*kind), matches!(work, Work::Cluster(_)));
+            let needs_first =
+                if is_long { cluster_need } else { need } > Need::Nothing || matches!(work, Work::ReplicaLag);
+            let is_costly = need == Need::Tests && self.recorded.is_costly_to_reach(*kind);
+            // The copies begin with the tasks that mostly wait, so that these run beside the rest.
+            let is_for_others = if is_first { is_long && has_copies } else { !is_long };
+            (is_first || !needs_first)
+                .then(|| (is_costly && !is_long, is_for_others, *group, !knows(*kind), *index))
+        };
+        let (.., index) = pending.iter().filter_map(order).min().filter(|_| !self.is_out_of_time())?;
+        pending.take(&index)
+    }
+
+    /// Returns a task whose request needs more than its worker has given it.
+    pub(super) fn put_back(&self, index: usize) {
+        self.pending.lock().insert(index);
+    }
+
+    pub(super) fn add_ignored_columns(&self, columns: impl Iterator<Item = String>) {
+        self.results.lock().pipeline.report.ignored_columns.extend(columns);
+    }
+
+    pub(super) fn complete(&self, index: usize, completion: Completion) -> Result<(), TestError> {
+        let (remaining, mut results) = (self.pending.lock().len(), self.results.lock());
+        match self.tasks[index].work {
+            Work::Faults(Priority::LastWrite) => _ = results.deferred.insert(index, completion),
+            _ => results.record(index, completion)?,
         }
-        if has_replica_reads {
-            self.test_replica_lag()?;
+        if remaining > 0 && results.last_progress.elapsed() >= PROGRESS_INTERVAL {
+            results.last_progress = Instant::now();
+            let done = results.recorded.len() + results.deferred.len();
+            let estimate = self.began.elapsed().mul_f64(remaining as f64 / done as f64);
+            let time = self
+                .deadline
+                .map_or(estimate, |it| estimate.min(it.saturating_duration_since(Instant::now())));
+            Progress::Remaining { done, total: done + remaining, time }.print();
         }
-        candidates.iter().try_for_each(|candidate| self.test_race(candidate))?;
-        self.test_last_writes()?;
-        for priority in [Priority::Hang, Priority::Write, Priority::Rest] {
-            self.test_faults(priority)?;
-        }
-        let uncompared = self.baselines.values().flat_map(|it| it.controls.expected.uncompared_columns());
-        self.pipeline.report.ignored_columns.extend(uncompared);
         Ok(())
     }
 
-    fn test_repetition_and_cluster(&mut self, kind: usize) -> Result<(), TestError> {
-        self.test_repetition(kind)?;
-        self.test_faults(Priority::IdleConnections)?;
-        self.test_faults(Priority::Cluster)
+    fn record_deferred(&self, results: &mut Results<'_, '_, '_>) -> Result<(), TestError> {
+        let has_retry =
+            |it: &ScenarioRun| it.judged.run.as_ref().is_some_and(|run| has_retried_deadlock(&it.label, run));
+        let deferred = std::mem::take(&mut results.deferred);
+        let example = deferred.iter().find(|(_, completion)| completion.scenarios.iter().any(has_retry));
+        let example = example.map(|(index, _)| &self.recorded.requests[self.tasks[*index].kind].name);
+        for (index, mut completion) in deferred {
+            for ScenarioRun { label, judged, .. } in &mut completion.scenarios {
+                if let Some((run, example)) = judged.run.as_ref().zip(example)
+                    && let Some(finding) = unretried_deadlock(label, &judged.verdict, run, example)
+                {
+                    judged.verdict = finding.into();
+                }
+            }
+            results.record(index, completion)?;
+        }
+        Ok(())
     }
 
-    /// Returns the plan that sends these recorded requests, as the operations from 0 on.
-    fn plan_for(&self, requests: &[usize]) -> RunPlan {
-        let quiet_time = requests.iter().map(|index| self.replayables[*index].quiet_time).max();
-        let operations = Vec::from_iter(0..requests.len());
-        RunPlan { quiet_time, records_accesses: true, ..self.server.context.plan(&operations) }
-    }
-
-    /// Returns control runs that give the recorded result, if this approach to the request has any.
-    fn reproduce(&self, kind: usize, approach: Approach) -> Result<Option<Baseline<Replay<'a>>>, TestError> {
-        let (recorded, replayable) = (&self.requests[kind], &self.replayables[kind]);
-        let is_like_recording = |run: &Run| {
-            let shared = run.changes.changed_tables().intersection(&recorded.tables).count();
-            let has_same_answer = run.exits[0].response().is_some_and(|response| {
-                response.status == recorded.response.status
-                    && response.meaning(&[&recorded.response]) != Meaning::Failure
+    /// Completes the report and the history, and returns the tally of each kind.
+    pub(super) fn finish(
+        self,
+        result: Result<(), TestError>,
+        history: &mut History,
+    ) -> (BTreeMap<usize, Tally>, Result<(), TestError>) {
+        let mut results = self.results.lock();
+        let result = result.and(self.record_deferred(&mut results));
+        let Results { pipeline, start, recorded, .. } = &mut *results;
+        let (mut tallies, mut skipped, mut have_basics) =
+            (BTreeMap::<usize, Tally>::new(), BTreeSet::new(), BTreeSet::new());
+        let time = (jiff::Timestamp::now() - self.began.elapsed()).as_second();
+        for (index, Task { kind, work, key, .. }) in self.tasks.iter().enumerate() {
+            let (total, is_basic) = (tallies.entry(*kind).or_default(), matches!(work, Work::Basic));
+            let has_passed = history.get(key).is_some_and(|record| record.result == TaskResult::Passed);
+            let is_elsewhere = self
+                .context
+                .options
+                .server
+                .shard
+                .is_some_and(|it| !it.has_route(&self.recorded.requests[*kind].name));
+            let run = recorded.get(&index);
+            let has_finding =
+                run.is_some_and(|(_, positions)| pipeline.report.has_failure(positions.clone()));
+            match run.map(|(tally, _)| *tally).filter(|tally| tally.gap() != Some(Gap::OutOfTime)) {
+                _ if is_elsewhere => total.add_gap(Gap::OtherShard),
+                Some(tally) => {
+                    total.merge(tally);
+                    have_basics.extend(is_basic.then_some(*kind));
+                    let is_incomplete =
+                        if is_basic { tally.coverage().is_missing() } else { tally.gap().is_some() };
+                    let result = if is_incomplete { TaskResult::Incomplete } else { TaskResult::Passed };
+                    history.insert(key.clone(), Record { time, result });
+                }
+                None if has_passed && !has_finding => {
+                    total.relies_on_history = true;
+                    have_basics.extend(is_basic.then_some(*kind));
+                }
+                None => _ = skipped.insert(*kind),
+            }
+            if has_finding {
+                history.insert(key.clone(), Record { time, result: TaskResult::Finding });
+            }
+        }
+        for kind in skipped.into_iter().filter(|_| result.is_ok()) {
+            tallies.entry(kind).or_default().add_gap(if have_basics.contains(&kind) {
+                Gap::OnlyBasic
+            } else {
+                Gap::OutOfTime
             });
-            has_same_answer && 2 * shared > recorded.tables.len()
-        };
-        let replay = Replay {
-            server: self.server,
-            requests: vec![replayable.request.clone()],
-            state: if approach == Approach::Reset { &replayable.states[0] } else { self.initial }.clone(),
-            approach,
-            bookkeeping: replayable.bookkeeping.clone(),
-        };
-        let learn = || {
-            let mut baseline = Baseline::start(replay, self.plan_for(&[kind]))?;
-            if is_like_recording(baseline.controls.first()) {
-                baseline.add_control()?;
-            }
-            Ok(baseline.controls.runs.iter().all(is_like_recording).then_some(baseline))
-        };
-        match learn() {
-            Err(TestError::Untestable(_)) => Ok(None),
-            result => result,
         }
+        // The report must not depend on which worker was faster.
+        pipeline.report.reorder(*start, recorded.values().map(|(_, positions)| positions.clone()));
+        (tallies, result)
     }
+}
 
-    /// Plans a request's faults. Returns false if the approach does not reproduce the request.
-    fn prepare(&mut self, kind: usize, approach: Approach) -> Result<bool, TestError> {
-        if self.pipeline.is_out_of_time() {
-            return Ok(false);
-        }
-        let (repeats_tests, restarts) =
-            (approach != Approach::Reset, matches!(approach, Approach::Restart(_)));
-        let Some(baseline) = self.reproduce(kind, approach)? else { return Ok(false) };
-        let request = &self.requests[kind];
-        Progress::Request { name: &request.name, repeats_tests, restarts }.print();
-        if !request.is_read && !request.response.is_failure() {
-            let role = Role { is_main: *self.main.get_or_insert(kind) == kind, is_slow: restarts };
-            let selection = Selection {
-                can_switch_over: false,
-                can_close_connections: true,
-                ..self.server.context.selection()
-            };
-            let faults =
-                requests::faults(selection, baseline.workload.contract(), request, &baseline.controls, role);
-            self.faults.extend(faults.into_iter().map(|(priority, scenario)| (kind, priority, scenario)));
-        }
-        self.baselines.insert(kind, baseline);
-        Ok(true)
-    }
-
-    fn give_up(&mut self, kind: usize) {
-        let gap = if self.pipeline.is_out_of_time() { Gap::OutOfTime } else { Gap::NotRepeatable };
-        self.tallies.entry(kind).or_default().add_gap(gap);
-        self.baselines.remove(&kind);
-    }
-
-    /// Makes a request work without a fault again. An earlier fault may have damaged the server, or a token in the
-    /// request may have expired.
-    fn restore(&mut self, kind: usize) -> Result<Remedy, TestError> {
-        let Some(Baseline { workload, plan, controls, .. }) = self.baselines.get(&kind) else {
-            return Ok(Remedy::Nothing);
-        };
-        let exits = &controls.first().exits;
-        let is_refused = match workload.run(plan) {
-            Ok(run) if run.exits == *exits => return Ok(Remedy::Nothing),
-            Ok(run) => run.exits[0].is_deliberate(),
-            Err(TestError::Untestable(_)) => false,
-            Err(error) => return Err(error),
-        };
-        let with_new_token = || self.reproduce(kind, Approach::Tests(self.replayables[kind].id.clone()));
-        let mut renewed =
-            if is_refused && workload.approach == Approach::Reset { with_new_token()? } else { None };
-        if renewed.is_none() {
-            match workload.recover(plan, exits) {
-                Err(TestError::Untestable(_)) => renewed = with_new_token()?,
-                result => return result.map(|()| Remedy::Recovery),
-            }
-        }
-        match renewed {
-            Some(baseline) => _ = self.baselines.insert(kind, baseline),
-            None => self.give_up(kind),
-        }
-        Ok(Remedy::Replacement)
-    }
-
-    /// Runs a scenario, and makes the server ready for the next one.
-    fn test_and_restore(
-        &mut self,
-        kind: usize,
-        test: &impl Fn(&mut Self) -> Result<Judged, TestError>,
-    ) -> Result<(Judged, Remedy), TestError> {
-        let judged = match self.baselines.contains_key(&kind).then(|| test(self)) {
-            None => Judged::without_run(SkipReason::NotRepeatable),
-            Some(Err(TestError::Untestable(_))) => Judged::without_run(Doubt::VaryingResponses),
-            Some(result) => result?,
-        };
-        let is_refused = |retry: &Run| !retry.has_succeeded() && retry.changes.changed_tables().is_empty();
-        let is_stuck = |run: &Run| run.has_timed_out() || run.retry.as_deref().is_some_and(is_refused);
-        let may_be_broken = judged.run.as_ref().is_some_and(is_stuck) || !judged.verdict.is_judged();
-        let remedy = if may_be_broken { self.restore(kind)? } else { Remedy::Nothing };
-        Ok((judged, remedy))
-    }
-
-    /// Runs a scenario. If its request has stopped working, runs it once more, to see whether the fault is the cause.
-    fn attempt(
-        &mut self,
-        kind: usize,
-        test: impl Fn(&mut Self) -> Result<Judged, TestError>,
-    ) -> Result<(Judged, Duration), TestError> {
-        timed(self.pipeline.deadline, || {
-            let (first, remedy) = self.test_and_restore(kind, &test)?;
-            if remedy == Remedy::Nothing || first.verdict.is_finding() {
-                return Ok(first);
-            }
-            let (mut second, remedy) = self.test_and_restore(kind, &test)?;
-            let have_passed = [&first, &second].iter().all(|it| it.verdict.outcome() == Outcome::Passed);
-            let has_retry = second.run.as_ref().is_some_and(|run| run.retry.is_some());
-            if remedy == Remedy::Recovery && have_passed && has_retry {
-                second.verdict = Finding::StaysBroken.into();
-            }
-            Ok(second)
-        })
-    }
-
-    fn count(&mut self, kinds: &[usize], label: &Label, judged: &Judged) {
-        for kind in kinds {
-            self.tallies.entry(*kind).or_default().add(label.fault, &judged.verdict);
-        }
+impl Results<'_, '_, '_> {
+    fn record(&mut self, index: usize, Completion { tally, scenarios }: Completion) -> Result<(), TestError> {
+        let (start, pipeline) = (self.pipeline.report.len(), &mut *self.pipeline);
+        let selected = scenarios.into_iter().filter(|it| pipeline.context.is_selected(&it.label));
+        let result = Vec::from_iter(selected)
+            .into_iter()
+            .try_for_each(|it| pipeline.record(&it.label, it.judged, it.took));
+        self.recorded.insert(index, (tally, start..pipeline.report.len()));
+        result
     }
 }

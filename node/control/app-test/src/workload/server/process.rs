@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tempfile::NamedTempFile;
 
 use crate::observation::run::Exit;
-use crate::process::{Process, last_lines};
+use crate::process::{Process, quote_output};
 use crate::run::Context;
 use crate::{Address, Cluster, TestError};
 
@@ -35,6 +35,9 @@ pub(super) fn is_listening(address: &Address) -> bool {
 pub(super) struct ServerProcess {
     script: String,
     address: Address,
+    /// The values of `$SERVER_URL` and `$SERVER_COPY`.
+    url: String,
+    copy: usize,
     output: NamedTempFile,
     /// The part of the output that no run has taken yet.
     unread: File,
@@ -42,14 +45,22 @@ pub(super) struct ServerProcess {
 }
 
 impl ServerProcess {
-    pub(super) fn new(script: &str, address: Address) -> Result<Self, TestError> {
+    pub(super) fn new(script: &str, address: Address, url: String, copy: usize) -> Result<Self, TestError> {
         if is_listening(&address) {
             return Err(TestError::Untestable(format!(
                 "another server already listens on {address}. Stop it, or remove --serve"
             )));
         }
         let output = NamedTempFile::with_prefix("borealis-test-server-")?;
-        Ok(Self { script: script.to_owned(), address, unread: output.reopen()?, output, process: None })
+        Ok(Self {
+            script: script.to_owned(),
+            address,
+            url,
+            copy,
+            unread: output.reopen()?,
+            output,
+            process: None,
+        })
     }
 
     /// Ends any earlier process, and waits until the new one accepts connections.
@@ -57,9 +68,9 @@ impl ServerProcess {
         &mut self,
         context: &Context<'_>,
         cluster: &dyn Cluster,
-        url: &str,
+        timeout: Duration,
     ) -> Result<(), TestError> {
-        let deadline = Instant::now() + context.timeout;
+        let deadline = Instant::now() + timeout;
         if self.process.take().is_some() {
             cluster.end_daemons();
             context.interruption.wait_for(|| {
@@ -68,7 +79,8 @@ impl ServerProcess {
         }
         let mut command = Command::new("sh");
         command.args(["-c", &self.script]).stdin(Stdio::null());
-        command.env("PORT", self.address.port.to_string()).env("SERVER_URL", url);
+        command.env("PORT", self.address.port.to_string()).env("SERVER_URL", &self.url);
+        command.env("SERVER_COPY", self.copy.to_string());
         cluster.endpoints().set_environment(&mut command, 0, false);
         self.process =
             Some(Process::spawn(cluster, command, File::options().append(true).open(self.output.path())?)?);
@@ -84,8 +96,11 @@ impl ServerProcess {
             })
         })?;
         let Some(problem) = problem else { return Ok(()) };
-        let output: String = last_lines(&self.output).iter().map(|line| format!("\n  {line}")).collect();
-        Err(TestError::Untestable(format!("the server {problem}{output}")))
+        Err(TestError::Untestable(format!("the server {problem}{}", self.quote_output())))
+    }
+
+    pub(super) fn quote_output(&self) -> String {
+        quote_output(&self.output)
     }
 
     /// Returns how the process has ended, if it does so within `time`.

@@ -1,6 +1,7 @@
 //! Sends recorded requests again, as the operations of a run.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,10 +12,12 @@ use tempfile::NamedTempFile;
 
 use super::Server;
 use super::bookkeeping::Bookkeeping;
-use super::recording::{self, RequestId};
+use super::clients::{Issuer, SentRequest, join_issuers};
+use super::recorder::RequestId;
+use super::recording;
 use crate::TestError;
 use crate::databases::State;
-use crate::http::{Meaning, PendingResponse, Request};
+use crate::http::{Meaning, PendingResponse, Replacements, Request, Response};
 use crate::judge::operation::{
     RETRIES_AFTER_CLEAN_FAILURE, RETRIES_AFTER_IDLE_DISCONNECT, kept_read_only_connection,
 };
@@ -44,17 +47,26 @@ const EXIT_TIME: Duration = Duration::from_millis(200);
 pub(super) enum Approach {
     /// It only resets the data.
     Reset,
+    /// It also repeats the requests that have issued the tokens. One that cannot work twice, such as a sign-up, needs
+    /// its own earlier data, and then renews only a token that is not stored.
+    Renewal { needs_earlier_data: bool },
     /// The tests then run until they send this request, which replaces the recorded one.
     Tests(RequestId),
     /// The server also restarts before them.
     Restart(RequestId),
 }
 
+impl Approach {
+    pub(super) fn repeats_tests(&self) -> bool {
+        matches!(self, Self::Tests(_) | Self::Restart(_))
+    }
+}
+
 #[derive(Clone)]
 pub(super) struct Replay<'a> {
     pub(super) server: &'a Server<'a>,
     /// By operation.
-    pub(super) requests: Vec<Arc<Request>>,
+    pub(super) requests: Vec<SentRequest>,
     pub(super) state: Arc<State>,
     pub(super) approach: Approach,
     pub(super) bookkeeping: Arc<Bookkeeping>,
@@ -63,8 +75,8 @@ pub(super) struct Replay<'a> {
 /// The runs that follow one reset.
 struct Session<'a> {
     replay: &'a Replay<'a>,
-    /// The request that the tests have just made, if they ran again.
-    fresh: Option<Arc<Request>>,
+    /// By operation, with their current tokens.
+    requests: Vec<Arc<Request>>,
     before: Arc<Data>,
     written: BTreeSet<TableName>,
     began: Instant,
@@ -87,7 +99,7 @@ impl Task for Exchange {
 
 impl Driver for Session<'_> {
     fn start(&self, operation: usize, _: bool, _: &NamedTempFile) -> Result<Box<dyn Task>, TestError> {
-        let request = self.fresh.as_ref().unwrap_or(&self.replay.requests[operation]);
+        let request = &self.requests[operation];
         Ok(Box::new(Exchange { pending: self.replay.server.proxy.replay(request.clone()), exit: None }))
     }
 
@@ -144,30 +156,68 @@ impl Session<'_> {
         let is_dropped = execution.exits.contains(&Exit::Disconnected)
             && execution.trace.steps.iter().any(|step| matches!(step.event, TraceEvent::Closed));
         let exit = process.exit(server.context, if is_dropped { EXIT_TIME } else { Duration::ZERO })?;
-        process.move_output(execution.output.as_file_mut())?;
+        process.move_output(&mut File::options().append(true).open(&execution.output)?)?;
         if let Some(exit) = exit {
             execution.exits.fill(Exit::Crash(Box::new(exit)));
-            process.start(server.context, server.cluster, &server.url())?;
+            process.start(server.context, server.cluster, server.context.timeout)?;
         }
         Ok(())
     }
 }
 
 impl Replay<'_> {
+    /// Returns `None` if the server does not answer.
+    fn send(&self, request: Request) -> Result<Option<Response>, TestError> {
+        let (began, pending) = (Instant::now(), self.server.proxy.replay(Arc::new(request)));
+        self.context()
+            .interruption
+            .wait_for(|| Ok(pending.poll().or((began.elapsed() > STALL_TIME).then_some(None))))
+    }
+
+    /// Repeats the requests that have issued the tokens, and returns the operations with the new ones.
+    fn renew(&self, needs_earlier_data: bool) -> Result<Vec<Arc<Request>>, TestError> {
+        let failure = || TestError::Untestable("a token could not be renewed".into());
+        let mut tokens = Replacements::new();
+        for issuer in join_issuers(self.requests.iter().flat_map(|request| &request.issuers)) {
+            let Issuer { request, state, response: old } = &*issuer;
+            if needs_earlier_data {
+                self.server.databases.reset(state)?;
+            }
+            let new = self.send(request.message.with_tokens(&tokens).ok_or_else(failure)?)?;
+            let new = new
+                .filter(|new| new == old && new.secrets().len() == old.secrets().len())
+                .ok_or_else(failure)?;
+            tokens.extend(old.secrets().iter().cloned().zip(new.secrets().iter().cloned()));
+        }
+        self.requests
+            .iter()
+            .map(|it| it.message.with_tokens(&tokens).map(Arc::new).ok_or_else(failure))
+            .collect()
+    }
+
     fn reset(&self) -> Result<Session<'_>, TestError> {
-        let (began, server) = (Instant::now(), self.server);
-        server.databases.reset(&self.state)?;
+        let (began, server, databases) = (Instant::now(), self.server, self.server.databases);
+        let known = match self.approach {
+            Approach::Renewal { needs_earlier_data: true } => self.renew(true)?,
+            _ => self.requests.iter().map(|request| request.message.clone()).collect(),
+        };
+        databases.reset(&self.state)?;
         if matches!(self.approach, Approach::Restart(_)) {
             server.restart()?;
         }
-        let (fresh, before) = match &self.approach {
-            Approach::Reset => (None, server.databases.data_of(&self.state)?),
+        let (requests, before) = match &self.approach {
+            Approach::Reset | Approach::Renewal { needs_earlier_data: true } => {
+                (known, databases.data_of(&self.state)?)
+            }
+            Approach::Renewal { needs_earlier_data: false } => {
+                (self.renew(false)?, Arc::new(databases.read()?))
+            }
             Approach::Tests(id) | Approach::Restart(id) => {
-                (Some(recording::reach(server, id)?), Arc::new(server.databases.read()?))
+                (vec![recording::reach(server, id)?], Arc::new(databases.read()?))
             }
         };
         let started_at = jiff::Timestamp::now();
-        Ok(Session { replay: self, fresh, before, written: BTreeSet::new(), began, started_at })
+        Ok(Session { replay: self, requests, before, written: BTreeSet::new(), began, started_at })
     }
 
     /// Sends a request that has failed once more, as a client would.
@@ -228,9 +278,10 @@ impl Workload for Replay<'_> {
             resets_data: true,
             is_atomic: true,
             outlives_run: true,
-            is_idempotent: self.requests[0].is_idempotent_write(),
+            is_idempotent: self.requests[0].message.is_idempotent_write(),
+            has_idempotency_key: self.requests[0].message.has_idempotency_key(),
             runs_jobs: self.context().options.server.settle.is_some(),
-            has_session: self.requests[0].has_cookie(),
+            has_session: self.requests[0].message.has_cookie(),
             polls: self.server.polls.get(),
         }
     }
@@ -241,7 +292,7 @@ impl Workload for Replay<'_> {
             initial_controls: 1,
             controls: 3,
             controls_for_values: 10,
-            spaces_all_controls: false,
+            spaces_controls: false,
             must_always_recur: true,
             stall_time: STALL_TIME.min(self.context().options.recovery_timeout()),
         }

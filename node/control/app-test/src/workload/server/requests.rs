@@ -8,10 +8,11 @@ use node_fault_rules::trace::TracedStatement;
 
 use super::Server;
 use super::bookkeeping::Bookkeeping;
-use super::recording::{Exchange, RequestId};
+use super::clients::SentRequest;
+use super::recorder::RequestId;
+use super::recording::Exchange;
 use crate::TestError;
 use crate::databases::State;
-use crate::http::Request;
 use crate::judge::coverage::{Coverage, Gap};
 use crate::observation::changes::Changes;
 use crate::observation::data::Tables;
@@ -25,7 +26,9 @@ const SHORT_QUIET_TIME: Duration = Duration::from_millis(25);
 /// The part of a recorded request that the plan does not need.
 pub(super) struct Replayable {
     pub(super) id: RequestId,
-    pub(super) request: Arc<Request>,
+    pub(super) request: SentRequest,
+    /// How long the tests take to reach it.
+    pub(super) offset: Duration,
     /// The data before and after it.
     pub(super) states: [Arc<State>; 2],
     pub(super) quiet_time: Duration,
@@ -56,7 +59,8 @@ fn shared_statements<'a>(exchanges: impl Iterator<Item = &'a Exchange>) -> BTree
 /// A parameter that has not been recognized gives one route several names.
 fn may_share_route(one: &Exchange, other: &Exchange) -> bool {
     one.id.name == other.id.name
-        || one.request.has_method_of(&other.request) && statements(&one.trace) == statements(&other.trace)
+        || one.request.message.has_method_of(&other.request.message)
+            && statements(&one.trace) == statements(&other.trace)
 }
 
 /// `idle` is the bookkeeping of the server without requests, and `definitions` has the columns of all tables.
@@ -77,9 +81,10 @@ pub(super) fn analyze(
         let work = bookkeeping.map(|it| it.remove(before, after.clone(), period.clone()));
         Changes::between(before, work.as_ref().unwrap_or(after), false, *period.start())
     };
-    let uses_methods =
-        exchanges.iter().any(|it| !it.request.is_safe() && it.trace.commits().next().is_some());
-    let is_read = |exchange: &Exchange| uses_methods && exchange.request.is_safe();
+    let uses_methods = exchanges
+        .iter()
+        .any(|it| !it.request.message.is_declared_read() && it.trace.commits().next().is_some());
+    let is_read = |exchange: &Exchange| uses_methods && exchange.request.message.is_declared_read();
     let reads = exchanges.iter().enumerate().filter(|(_, exchange)| is_read(exchange));
     let reads = Vec::from_iter(reads.map(|(index, exchange)| (exchange, changes(index, None))));
     let mut common = shared_statements(reads.iter().map(|(exchange, _)| *exchange));
@@ -109,11 +114,12 @@ pub(super) fn analyze(
     let (mut requests, mut replayables) = (Vec::new(), Vec::new());
     for (exchange, (all_changes, tables, bookkeeping, gap)) in exchanges.into_iter().zip(details) {
         let is_read = is_read(&exchange);
-        let Exchange { id, request, response, trace, deferral, states, count, .. } = exchange;
+        let Exchange { id, request, offset, response, trace, deferral, states, count, .. } = exchange;
         requests.push(RecordedRequest { name: id.name.clone(), response, trace, is_read, tables, kind: 0 });
         replayables.push(Replayable {
             id,
             request,
+            offset,
             states,
             quiet_time: deferral.map_or(SHORT_QUIET_TIME, |silence| (2 * silence).max(QUIET_TIME)),
             all_changes,
