@@ -279,7 +279,7 @@ journeys-test: suite-tools ## Check the findings of `playground test` on four re
 	  $(stage) $@ 7200 python3 compat/journeys/check.py $(or $(REPEATS),1) $(ONLY)
 
 bugs-tutorial-test: suite-tools
-	@$(stage) $@ 600 e2e/docs.sh docs/tutorials/finding-bugs.md
+	@$(stage) $@ 900 e2e/docs.sh docs/tutorials/finding-bugs.md docs/development/test-a-program.md
 
 checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
 	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 SEED=1 MYSQL_HOME=

@@ -1,4 +1,4 @@
-"""A checkout service with four common bugs. See docs/tutorials/finding-bugs.md."""
+"""A checkout service with four common bugs. See docs/development/test-a-program.md."""
 
 import time
 import uuid

@@ -1,4 +1,4 @@
-"""The checkout service without its bugs. See docs/tutorials/finding-bugs.md."""
+"""The checkout service without its bugs. See docs/development/test-a-program.md."""
 
 import time
 import uuid

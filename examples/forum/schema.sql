@@ -1,0 +1,7 @@
+CREATE TABLE posts (
+  id BIGINT AUTO_INCREMENT PRIMARY KEY,
+  author VARCHAR(20) NOT NULL,
+  likes INT NOT NULL DEFAULT 0
+);
+CREATE TABLE revisions (post BIGINT NOT NULL, text TEXT NOT NULL, KEY (post));
+CREATE TABLE likes (post BIGINT, user VARCHAR(20), PRIMARY KEY (post, user));
