@@ -91,6 +91,25 @@ fn double_click_is_advice_unless_it_can_lose_an_amount() {
 }
 
 #[test]
+fn work_after_the_response_is_raced() {
+    let (cluster, mut admin) = start(TestManifest::single_master());
+    run(&mut admin, "CREATE TABLE views (id INT PRIMARY KEY, total INT) SELECT 1 AS id, 0 AS total");
+    let database = cluster.address(&cluster.writer());
+    let server = serve(move |_| {
+        let mut sql = Conn::new(database.clone())?;
+        sql.query_drop("INSERT INTO bookings () VALUES ()")?;
+        std::thread::spawn(move || {
+            let total: Option<u8> = sql.query_first("SELECT total + SLEEP(0.05) FROM views WHERE id = 1")?;
+            sql.exec_drop("UPDATE views SET total = ? + 1 WHERE id = 1", (total,))
+        });
+        Ok(200)
+    });
+    let (code, report, text) = test(&cluster, &server, RACES, "post book 200");
+    let expected = json!([["POST /book with itself"]]);
+    assert_eq!((code, findings(&report, &["request"])), (Some(1), expected), "{text}");
+}
+
+#[test]
 fn expired_token_is_renewed_without_the_tests() {
     let (cluster, _) = start(TestManifest::single_master());
     let (database, logins) = (cluster.address(&cluster.writer()), AtomicUsize::new(0));

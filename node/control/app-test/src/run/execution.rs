@@ -68,6 +68,8 @@ pub(crate) struct Supervisor<'a, 'l> {
     steps_of_first_operation: usize,
     steps_before_settling: usize,
     scheduler: Option<Scheduler>,
+    /// The plan's injection, until it is too late to start a rival.
+    injection: Option<&'a Injection>,
     /// How often the operation has reached the injection's place.
     visits: usize,
     /// The step that the injection holds, and since when.
@@ -112,6 +114,7 @@ pub(crate) fn execute(
             steps_of_first_operation: usize::MAX,
             steps_before_settling: usize::MAX,
             scheduler: plan.order.map(|order| Scheduler::new(order, plan.threads, plan.preemption.clone())),
+            injection: plan.injection.as_ref(),
             visits: 0,
             held: None,
             rival: None,
@@ -173,11 +176,21 @@ impl<'a> Supervisor<'a, '_> {
             let task = self.start(operation)?;
             exits.push(self.complete(operation, task)?);
         }
-        if let (Some(task), Some(Action::Race { rival, .. })) = (self.rival.take(), self.action()) {
-            exits.push(self.complete(*rival, task)?);
+        if let Some(Action::Race { rival, .. }) = self.action() {
+            exits.extend(self.complete_rival(*rival)?);
         }
         self.driver.finish(self, exits.iter().all(Exit::is_success))?;
         Ok(exits)
+    }
+
+    /// Returns `None` if the hold is never reached. A server may reach it after its response.
+    fn complete_rival(&mut self, rival: usize) -> Result<Option<Exit>, TestError> {
+        if self.rival.is_none() {
+            self.wait_until_quiet_or(|this| this.rival.is_some())?;
+        }
+        self.follow_until(|this| Ok(this.held.is_none()))?;
+        self.injection = None;
+        self.rival.take().map(|task| self.complete(rival, task)).transpose()
     }
 
     pub(crate) fn plan(&self) -> &'a RunPlan {
@@ -246,10 +259,15 @@ impl<'a> Supervisor<'a, '_> {
     }
 
     pub(crate) fn wait_until_quiet(&mut self) -> Result<(), TestError> {
+        self.wait_until_quiet_or(|_| false)
+    }
+
+    fn wait_until_quiet_or(&mut self, is_done: impl Fn(&Self) -> bool) -> Result<(), TestError> {
         let (began, deadline) = (Instant::now(), self.deadline);
         self.deadline = began + SETTLE_TIME_MAX + self.quiet_time();
         self.follow_until(|this| {
-            Ok(this.activity.is_quiet(began, this.quiet_time()) && this.links.has_caught_up())
+            Ok(is_done(this)
+                || this.activity.is_quiet(began, this.quiet_time()) && this.links.has_caught_up())
         })?;
         self.deadline = deadline + began.elapsed();
         Ok(())
@@ -315,11 +333,8 @@ impl<'a> Supervisor<'a, '_> {
     }
 
     fn resume_or_inject(&mut self, step: Step) -> Result<(), TestError> {
-        let plan = self.plan;
-        let injection = plan
-            .injection
-            .as_ref()
-            .filter(|it| step.hold.is_some() && step.place.as_ref() == Some(&it.place));
+        let injection =
+            self.injection.filter(|it| step.hold.is_some() && step.place.as_ref() == Some(&it.place));
         self.visits += usize::from(injection.is_some());
         match injection.filter(|injection| self.visits == injection.ordinal + 1) {
             Some(injection) => self.inject(injection, step)?,
