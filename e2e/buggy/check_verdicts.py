@@ -122,14 +122,25 @@ def check_server(variant: str, mode: str, expected: set[str]) -> bool:
     return is_right
 
 
+def check_cache() -> bool:
+    """A restart must make a request repeatable without the slow tests before it."""
+    program = [sys.executable, "server.py"]
+    options = ["--init", "server.sql", "--serve", shlex.join([*program, "serve", "buggy"]), "-o", "json"]
+    options += ["--scenarios", "lost-commit", "--", *program, "slow-test", "buggy"]
+    run = subprocess.run([NODE, "playground", "test", *options], cwd=HERE, capture_output=True, text=True, check=False)
+    problems = {one["problem"] for one in json.loads(run.stdout)["scenarios"]}
+    is_right = "half-applied" in problems and "so each run restarts it." in run.stderr
+    print(f"{'ok' if is_right else 'FAIL':6}server with a cache", *([] if is_right else [run.stderr]))
+    return is_right
+
+
 def check_servers() -> list[bool]:
     on_writers = {
         one for one in SERVER_FINDINGS if one.startswith(("race", "half", "silently"))
     } | SEVERAL_WRITERS_FINDINGS
     modes = {"single-master": SERVER_FINDINGS, "multi-master": on_writers}
-    return [check_server("buggy", *case) for case in modes.items()] + [
-        check_server("fixed", mode, set()) for mode in modes
-    ]
+    verdicts = [check_server("buggy", *case) for case in modes.items()]
+    return [*verdicts, *(check_server("fixed", mode, set()) for mode in modes), check_cache()]
 
 
 def has_expected_outcome(result: dict[str, Any]) -> bool:

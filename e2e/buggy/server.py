@@ -1,12 +1,13 @@
 """A shop with one bug for each kind of finding, and its ordinary API test.
 
-usage: server.py serve|test buggy|fixed
+usage: server.py serve|test|slow-test buggy|fixed
 """
 
 import contextlib
 import json
 import os
 import sys
+import time
 import uuid
 from collections.abc import Callable, Iterator
 from http.client import HTTPConnection
@@ -24,6 +25,8 @@ Body = dict[str, Any]
 Answer = tuple[int, Body]
 # The forms that have been shown and not yet sent. A replayed request finds none.
 NONCES: set[str] = set()
+# A cache, which a reset of the database makes stale.
+CLOSED_ROOMS: set[str] = set()
 
 
 @contextlib.contextmanager
@@ -116,6 +119,15 @@ def comment(body: Body) -> Answer:
     return 201, {}
 
 
+def close_room(body: Body) -> Answer:
+    if body["room"] in CLOSED_ROOMS:
+        return 404, {"error": "closed"}
+    run("DELETE FROM rooms WHERE id = %s", body["room"])
+    CLOSED_ROOMS.add(body["room"])
+    run("UPDATE accounts SET balance = balance + 1")
+    return 200, {}
+
+
 def show_form(_: Body) -> Answer:
     NONCES.add(nonce := uuid.uuid4().hex)
     return 200, {"nonce": nonce}
@@ -129,6 +141,7 @@ ROUTES: dict[str, Callable[[Body], Answer]] = {
     "/withdrawals": withdraw,
     "/ratings": rate,
     "/comments": comment,
+    "/closures": close_room,
     "/form": show_form,
 }
 
@@ -182,6 +195,13 @@ def test() -> None:
     send("/ratings", 201)
 
 
+def slow_test() -> None:
+    """Takes too long to be repeated for each scenario."""
+    time.sleep(6)
+    send("/form", 200, "GET")
+    send("/closures", 200, room="7")
+
+
 if sys.argv[1] == "serve":
     ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
-test()
+{"test": test, "slow-test": slow_test}[sys.argv[1]]()

@@ -10,7 +10,7 @@ use mysql::prelude::Queryable;
 use serde_json::{Value, json};
 
 use crate::harness::{TestManifest, members, run};
-use crate::server_test::{findings, serve, serve_with_cookies, start, test};
+use crate::server_test::{findings, serve, serve_with_bodies, serve_with_cookies, start, test};
 
 const RACES: &str = "--scenarios=race --reset-database=app";
 
@@ -64,6 +64,61 @@ fn second_user_and_a_write_back_are_raced_although_a_test_fails() {
 
     let (code, _, text) = test(&cluster, &server, RACES, "post book 200; post like 200; false");
     assert!(code == Some(3) && text.contains("the tests failed without a fault"), "{text}");
+}
+
+#[test]
+fn updates_that_write_back_what_they_have_read_are_found() {
+    let (cluster, mut admin) = start(TestManifest::single_master());
+    run(
+        &mut admin,
+        "CREATE TABLE posts (id INT PRIMARY KEY, title TEXT, body TEXT) SELECT 1 id, 'a' title, 'b' body",
+    );
+    run(&mut admin, "CREATE TABLE lists (id INT PRIMARY KEY, items TEXT) SELECT 1 AS id, '' AS items");
+    run(&mut admin, "INSERT INTO carts VALUES (1, 'old')");
+    let database = cluster.address(&cluster.writer());
+    let server = serve_with_bodies(move |path, _, body| {
+        let (mut sql, mut response) = (Conn::new(database.clone())?, json!({}));
+        match path {
+            "/post" => {
+                let (title, old): (String, String) =
+                    sql.query_first("SELECT title, body FROM posts")?.expect("a row");
+                let fields: Value = serde_json::from_str(body).expect("a document");
+                let [title, body] = [("title", &title), ("body", &old)]
+                    .map(|(name, old)| fields[name].as_str().unwrap_or(old));
+                sql.exec_drop("UPDATE posts SET title = ?, body = ?", (title, body))?;
+                response = json!({"title": title, "body": body});
+            }
+            // An ORM's merge reads without a lock.
+            "/book" => {
+                let loaded: Option<String> = sql.query_first("SELECT coupon FROM carts")?;
+                sql.query_drop("START TRANSACTION")?;
+                if sql.query_first("SELECT coupon FROM carts")? != loaded {
+                    sql.exec_drop("UPDATE carts SET coupon = ?", (loaded,))?;
+                }
+                sql.query_drop("INSERT INTO bookings () VALUES (); COMMIT")?;
+            }
+            "/rename" => sql.query_drop("UPDATE carts SET coupon = 'new'")?,
+            "/clear" => sql.query_drop("UPDATE lists SET items = ''")?,
+            item => {
+                let items: String = sql.query_first("SELECT items FROM lists")?.expect("a row");
+                sql.exec_drop("UPDATE lists SET items = ?", (items.replace(item, "") + item,))?;
+            }
+        }
+        Ok((200, None, response.to_string()))
+    });
+    for (tests, expected, statement) in [
+        (r#"post post 200 PATCH '{"body":"c"}'"#, "PATCH /post with another field", "A: UPDATE posts"),
+        ("post book 200 && post rename 200", "POST /book with POST /rename", "A: UPDATE carts"),
+        (
+            "post list/1 200 && post clear 200 && post list/2 200",
+            "POST /list/{id} with other values",
+            "A: UPDATE lists",
+        ),
+    ] {
+        let (code, report, text) = test(&cluster, &server, RACES, tests);
+        assert_eq!((code, &findings(&report, &["request"])[0][0]), (Some(1), &json!(expected)), "{text}");
+        assert!(text.contains(statement), "{text}");
+    }
 }
 
 #[test]

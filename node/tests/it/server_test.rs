@@ -1,6 +1,6 @@
 //! `playground test` with a server that is already running. `make bugs-test ONLY=server` covers every kind of finding.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 use std::sync::atomic::AtomicUsize;
@@ -13,10 +13,11 @@ use serde_json::{Value, json};
 
 use crate::harness::{PlaygroundFixture, TestManifest, borealis_node, members, name_of, query_value, run};
 
-/// A shell function that sends a request and expects a status. A third argument replaces the method.
+/// A shell function that sends a request and expects a status. A third argument replaces the method, and a fourth is the body.
 pub(crate) const POST: &str = r#"post() {
   exec 3<>"/dev/tcp/127.0.0.1/${SERVER_URL##*:}"
-  printf '%s /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=%s\r\n\r\n' "${3:-POST}" "$1" "$COOKIE" >&3
+  printf '%s /%s HTTP/1.1\r\nHost: shop\r\nCookie: id=%s\r\nContent-Length: %s\r\n\r\n%s' \
+    "${3:-POST}" "$1" "$COOKIE" "${#4}" "$4" >&3
   read -r _ status _ <&3 && [ "$status" = "$2" ]
 }"#;
 
@@ -63,16 +64,29 @@ pub(crate) fn serve(answer: impl Fn(&str) -> mysql::Result<u16> + Send + Sync + 
 pub(crate) fn serve_with_cookies(
     answer: impl Fn(&str, &str) -> mysql::Result<(u16, Option<String>)> + Send + Sync + 'static,
 ) -> String {
+    serve_with_bodies(move |path, cookie, _| {
+        answer(path, cookie).map(|(status, new)| (status, new, String::new()))
+    })
+}
+
+/// `answer` also gets the request's body, and returns that of the response.
+pub(crate) fn serve_with_bodies(
+    answer: impl Fn(&str, &str, &str) -> mysql::Result<(u16, Option<String>, String)> + Send + Sync + 'static,
+) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let handle = Arc::new(move |mut stream: TcpStream| {
-        let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+        let mut reader = BufReader::new(&stream);
+        let lines = reader.by_ref().lines().map_while(Result::ok);
         let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
         if let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) {
-            let cookie = head.iter().find_map(|line| line.strip_prefix("Cookie: id="));
-            let (status, cookie) = answer(path, cookie.unwrap_or_default()).unwrap_or((500, None));
+            let value = |prefix| head.iter().find_map(|line| line.strip_prefix(prefix)).unwrap_or_default();
+            let length = value("Content-Length: ").parse().unwrap_or_default();
+            let body = std::io::read_to_string(reader.take(length)).unwrap_or_default();
+            let (status, cookie, body) =
+                answer(path, value("Cookie: id="), &body).unwrap_or((500, None, String::new()));
             let header = cookie.map(|value| format!("Set-Cookie: id={value}\r\n")).unwrap_or_default();
-            _ = write!(stream, "HTTP/1.1 {status} -\r\n{header}Content-Length: 0\r\n\r\n");
+            _ = write!(stream, "HTTP/1.1 {status} -\r\n{header}Content-Length: {}\r\n\r\n{body}", body.len());
         }
     });
     std::thread::spawn(move || {

@@ -170,6 +170,15 @@ impl Response {
         &self.content.names
     }
 
+    /// Returns the names and values of the document's fields, perhaps inside a wrapper, that have a text or are null.
+    pub(super) fn texts(&self) -> impl Iterator<Item = (&str, String)> {
+        self.content.fields.iter().filter_map(|(path, value)| {
+            let name = path.split_once('.').map_or(path.as_str(), |(_, name)| name);
+            let text = serde_json::from_str::<Option<String>>(value).ok()?.unwrap_or_default();
+            (!name.is_empty() && !name.contains('.')).then_some((name, text))
+        })
+    }
+
     pub(crate) fn describe(&self) -> String {
         let suffix = if self.status < 400 && self.content.has_error { " with an error" } else { "" };
         format!("answered {}{suffix}", self.status)

@@ -7,12 +7,13 @@ use hyper::HeaderMap;
 use hyper::header::{
     CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue, TRANSFER_ENCODING,
 };
+use jiff::civil::DateTime;
 use serde_json::Value;
 
-use super::Request;
 use super::request::is_idempotency_header;
 use super::secrets::{is_secret_name, is_token_name, secrets_of_headers};
 use super::wire::WireRequest;
+use super::{Request, Response};
 
 /// Maps old tokens to new ones.
 pub(crate) type Replacements = BTreeMap<String, String>;
@@ -52,7 +53,7 @@ fn copy_texts(name: &str, own: &mut Value, other: &Value) {
 }
 
 impl Request {
-    fn target(&self) -> &str {
+    pub(crate) fn target(&self) -> &str {
         self.head.uri.path_and_query().map_or("/", |target| target.as_str())
     }
 
@@ -170,6 +171,27 @@ impl Request {
         let requests = bodies.filter_map(|body| self.with(self.target(), self.head.headers.clone(), body));
         requests.map(Self::into_new_operation).collect()
     }
+
+    /// Returns copies of this request that each also change one text of its response.
+    pub(crate) fn with_fields_of(&self, response: &Response) -> impl Iterator<Item = Self> {
+        response.texts().filter_map(|(name, text)| {
+            let mut document = serde_json::from_slice::<Value>(&self.body).ok()?;
+            let mut fields = document.as_object_mut()?;
+            if fields.len() == 1 && fields.values().all(Value::is_object) {
+                fields = fields.values_mut().next()?.as_object_mut()?;
+            }
+            let is_text =
+                !is_reference(name, &text) && text.trim_end_matches('Z').parse::<DateTime>().is_err();
+            if !is_text
+                || is_secret_name(name)
+                || fields.insert(name.to_owned(), (text + "x").into()).is_some()
+            {
+                return None;
+            }
+            let request = self.with(self.target(), self.head.headers.clone(), document.to_string().into())?;
+            Some(request.into_new_operation())
+        })
+    }
 }
 
 #[cfg(test)]
@@ -199,6 +221,23 @@ mod tests {
         assert_eq!((other.target(), other.credentials()), ("/like?post=1", vec!["session-2".to_owned()]));
         assert_eq!(other.body, "csrf_token=g%2Fhijkl&stars=5");
         assert!(own.with_credentials_of(&own).is_none());
+    }
+
+    #[test]
+    fn other_field_is_a_text_that_only_the_response_has() {
+        let post = r#"{"post":{"at":"2027-01-02T10:07:30Z","author":{"name":"a"},"body":"b","id":"c","n":1,"note":null,"title":"d"}}"#;
+        let response = Response::new(200, &HeaderMap::new(), post.as_bytes());
+        for (own, expected) in [
+            (r#"{"body":"b","note":""}"#, &[r#"{"body":"b","note":"","title":"dx"}"#][..]),
+            (
+                r#"{"post":{"body":"b"}}"#,
+                &[r#"{"post":{"body":"b","note":"x"}}"#, r#"{"post":{"body":"b","title":"dx"}}"#],
+            ),
+            ("body=b", &[]),
+        ] {
+            let request = Request::of("PATCH", "/posts/1", &[], own);
+            assert_eq!(Vec::from_iter(request.with_fields_of(&response).map(|it| it.body)), expected);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Finds the statements of two operations whose order can matter, from the keys that they read and write.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use node_fault_rules::trace::{Access, TraceEvent, Verb};
 use node_sql_types::schema::TableName;
@@ -106,8 +107,28 @@ impl<'a> Footprint<'a> {
             has_conflict = true;
         }
         pauses.sort_unstable();
-        pauses.into_iter().map(|(_, index)| index).take(PAUSES_MAX).collect()
+        let mut pauses = Vec::from_iter(pauses.into_iter().map(|(_, index)| index).take(PAUSES_MAX));
+        pauses.extend(merge_start(trace, &conflicts).filter(|index| !pauses.contains(index)));
+        pauses
     }
+}
+
+/// Returns the start of the first writing transaction that reads a contested table again. An ORM's merge does that, and
+/// then writes back whatever differs from its older copy.
+fn merge_start(trace: &Trace, conflicts: &BTreeMap<usize, BTreeSet<&TableName>>) -> Option<usize> {
+    let is_read = |index: usize| trace.steps[index].statement().is_some_and(|it| !it.verb.is_write());
+    let tables_read_in = |steps: Range<usize>| {
+        BTreeSet::from_iter(conflicts.range(steps).filter(|(index, _)| is_read(**index)).flat_map(|it| it.1))
+    };
+    let mut starts = BTreeMap::new();
+    trace.steps.iter().enumerate().find_map(|(index, step)| {
+        if matches!(step.event, TraceEvent::Finished { in_transaction: false, .. }) {
+            starts.remove(&step.session);
+        }
+        let is_write = step.statement()?.verb.is_write();
+        let start = *starts.entry(step.session).or_insert(index);
+        (is_write && !tables_read_in(0..start).is_disjoint(&tables_read_in(start..index))).then_some(start)
+    })
 }
 
 #[cfg(test)]
@@ -123,13 +144,15 @@ mod tests {
         TableName { database: "app".into(), table: "t".into() }
     }
 
-    /// `r13` reads the keys from 1 up to 3, `w2` writes the key 2, and `c` commits.
+    /// `r13` reads the keys from 1 up to 3, `w2` writes the key 2, `c` commits, and `e` ends a transaction without writes.
     fn trace(script: &str) -> Trace {
         let (mut trace, mut builder, mut follows_write) = (Trace::default(), StepBuilder::default(), false);
         for word in script.split(' ') {
             let events = if word == "c" {
                 follows_write = false;
-                [TraceEvent::Commit, TraceEvent::Committed(vec![table()])]
+                vec![TraceEvent::Commit, TraceEvent::Committed(vec![table()])]
+            } else if word == "e" {
+                vec![TraceEvent::Finished { error: None, in_transaction: false }]
             } else {
                 let (is_write, start) = (word.starts_with('w'), word[1..2].to_owned());
                 let end = if is_write { format!("{start}00") } else { word[2..].to_owned() };
@@ -138,7 +161,7 @@ mod tests {
                 let event =
                     TraceEvent::Statement { statement, follows_write, on_replica: false, comment: None };
                 follows_write |= is_write;
-                [
+                vec![
                     event,
                     TraceEvent::Accessed(vec![Access {
                         table: table(),
@@ -163,6 +186,8 @@ mod tests {
             ("r12 r56 w1 w7 c", "r12 w1 c", "w1 COMMIT"),
             ("r13 w2 c", "r13 w1 c", "w2 COMMIT"),
             ("r13 w2 c", "r35 w3 c", ""),
+            ("r12 e r56 r13 w7 c", "w1 c", "r56"),
+            ("r12 e r13 e w7 c", "w1 c", ""),
             ("w1 c r12", "w1 c", "COMMIT r12"),
             ("w1 c w2 c", "r13 w9 c", "w2 COMMIT COMMIT"),
         ] {

@@ -52,6 +52,7 @@ pub(crate) enum Rival {
     OtherKey,
     OtherUser,
     OtherValues,
+    OtherField,
     Route(String),
 }
 

@@ -24,6 +24,8 @@ pub(crate) enum Pairing {
     OtherUser,
     /// A copy with the values of another recorded request.
     OtherValues,
+    /// A copy that also changes a field of the response. An update that writes the whole row would undo that.
+    OtherField,
     /// The tests expect the later request to be refused because of the earlier one.
     Refusal,
     /// Each writes what the other reads.
@@ -115,6 +117,7 @@ impl Candidate {
             Pairing::OtherKey => (Rival::OtherKey, "other key".to_owned()),
             Pairing::OtherUser => (Rival::OtherUser, "other user".to_owned()),
             Pairing::OtherValues => (Rival::OtherValues, "other values".to_owned()),
+            Pairing::OtherField => (Rival::OtherField, "other field".to_owned()),
             Pairing::Refusal | Pairing::Mutual | Pairing::OneWay => {
                 (Rival::Route(other.name.clone()), other.identity())
             }

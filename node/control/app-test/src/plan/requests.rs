@@ -56,6 +56,16 @@ impl RecordedRequest {
         !self.is_read && !self.response.is_failure()
     }
 
+    pub(crate) fn updates_rows(&self) -> bool {
+        let mut statements = self.trace.steps.iter().filter_map(Step::statement);
+        statements
+            .any(|it| it.verb == Verb::Update && it.tables.iter().any(|table| self.tables.contains(table)))
+    }
+
+    pub(crate) fn writes_rows_of(&self, other: &Self) -> bool {
+        !self.footprint().written_with(&other.footprint()).is_empty()
+    }
+
     pub(super) fn footprint(&self) -> Footprint<'_> {
         Footprint::new(&self.trace, |_, _| true, &self.tables)
     }

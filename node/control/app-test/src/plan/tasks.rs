@@ -108,7 +108,7 @@ impl TaskPlanner<'_> {
             Vec::from_iter(writers.iter().copied().filter(|kind| self.requests[*kind].gets_faults()));
         for &kind in &with_faults {
             all.extend(
-                [Pairing::OtherUser, Pairing::OtherValues]
+                [Pairing::OtherUser, Pairing::OtherValues, Pairing::OtherField]
                     .map(|it| (kind, Work::Race(Candidate::of_kind(kind, it)))),
             );
             all.extend(

@@ -110,7 +110,10 @@ fn turns(run: &Run) -> Vec<usize> {
 
 fn deciding_steps(run: &Run, turns: &[usize], differing: &BTreeSet<String>) -> BTreeSet<usize> {
     let (trace, changed) = (&run.trace, run.changes.changed_tables());
-    let all = if changed.is_empty() { trace.written_tables() } else { changed };
+    // A table in which one operation has undone the other's write differs, but has not changed.
+    let mut all = trace.written_tables();
+    all.retain(|name| changed.is_empty() || differing.contains(&name.table));
+    all.extend(changed);
     let is_read = |index: &usize| trace.steps[*index].statement().is_some_and(|it| !it.verb.is_write());
     // The tables that differ suffice if a decision rested on one of them.
     let mut shown = conflicts(

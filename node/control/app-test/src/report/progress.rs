@@ -35,8 +35,9 @@ impl Progress<'_> {
             }
             Self::SerialOrders { rival } => format!("\nRunning the command and `{rival}` in both orders."),
             Self::Recording { url } => format!("Recording the tests' requests through {url}."),
-            Self::Request { name, restarts: true, .. } => format!(
-                "Testing {name}. It depends on the server's memory, so each run restarts it and repeats the earlier tests."
+            Self::Request { name, restarts: true, repeats_tests } => format!(
+                "Testing {name}. It depends on the server's memory, so each run restarts it{}.",
+                if repeats_tests { " and repeats the earlier tests" } else { "" }
             ),
             Self::Request { name, repeats_tests: true, .. } => format!(
                 "Testing {name}. It depends on state outside the database, so each run repeats the earlier tests."

@@ -46,6 +46,7 @@ pub(super) fn name_requests(requests: &Requests) -> String {
         Some(Rival::OtherKey) => format!("{name} with another idempotency key"),
         Some(Rival::OtherUser) => format!("{name} with another user"),
         Some(Rival::OtherValues) => format!("{name} with other values"),
+        Some(Rival::OtherField) => format!("{name} with another field"),
         Some(Rival::Route(other)) if other == name => format!("{name} with a later one"),
         Some(Rival::Route(other)) => format!("{name} with {other}"),
     }

@@ -49,7 +49,7 @@ pub(super) enum Need {
     Nothing,
     /// The server that has recorded it, instead of a copy.
     FirstServer,
-    /// Each run must repeat the earlier tests.
+    /// Each run must repeat the earlier tests, restart the server, or both.
     Tests,
     /// Nothing makes it work again.
     Unknown,

@@ -50,15 +50,21 @@ pub(super) enum Approach {
     /// It also repeats the requests that have issued the tokens. One that cannot work twice, such as a sign-up, needs
     /// its own earlier data, and then renews only a token that is not stored.
     Renewal { needs_earlier_data: bool },
-    /// The tests then run until they send this request, which replaces the recorded one.
+    /// It also restarts the server, which empties its caches.
+    Restart,
+    /// The tests run after the reset until they send this request, which replaces the recorded one.
     Tests(RequestId),
     /// The server also restarts before them.
-    Restart(RequestId),
+    RestartAndTests(RequestId),
 }
 
 impl Approach {
     pub(super) fn repeats_tests(&self) -> bool {
-        matches!(self, Self::Tests(_) | Self::Restart(_))
+        matches!(self, Self::Tests(_) | Self::RestartAndTests(_))
+    }
+
+    pub(super) fn restarts(&self) -> bool {
+        matches!(self, Self::Restart | Self::RestartAndTests(_))
     }
 }
 
@@ -202,17 +208,17 @@ impl Replay<'_> {
             _ => self.requests.iter().map(|request| request.message.clone()).collect(),
         };
         databases.reset(&self.state)?;
-        if matches!(self.approach, Approach::Restart(_)) {
+        if self.approach.restarts() {
             server.restart()?;
         }
         let (requests, before) = match &self.approach {
-            Approach::Reset | Approach::Renewal { needs_earlier_data: true } => {
+            Approach::Reset | Approach::Restart | Approach::Renewal { needs_earlier_data: true } => {
                 (known, databases.data_of(&self.state)?)
             }
             Approach::Renewal { needs_earlier_data: false } => {
                 (self.renew(false)?, Arc::new(databases.read()?))
             }
-            Approach::Tests(id) | Approach::Restart(id) => {
+            Approach::Tests(id) | Approach::RestartAndTests(id) => {
                 (vec![recording::reach(server, id)?], Arc::new(databases.read()?))
             }
         };

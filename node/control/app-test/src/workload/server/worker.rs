@@ -117,8 +117,7 @@ impl<'w, 'a, 'p, 'r> Worker<'w, 'a, 'p, 'r> {
         match work {
             Work::Basic if self.prepare(kind)? => {
                 let approach = &self.baselines[&kind].workload.approach;
-                let (repeats_tests, restarts) =
-                    (approach.repeats_tests(), matches!(approach, Approach::Restart(_)));
+                let (repeats_tests, restarts) = (approach.repeats_tests(), approach.restarts());
                 Progress::Request { name: &self.recorded.requests[kind].name, repeats_tests, restarts }
                     .print();
                 self.test_faults(kind, Priority::Commit)?;
@@ -217,15 +216,12 @@ impl<'w, 'a, 'p, 'r> Worker<'w, 'a, 'p, 'r> {
                 [Approach::Reset].into_iter().chain(renewals).collect()
             }
             Need::Tests => {
-                let restart = self
-                    .server
-                    .context
-                    .options
-                    .server
-                    .serve
-                    .as_ref()
-                    .map(|_| Approach::Restart(replayable.id.clone()));
-                [Approach::Tests(replayable.id.clone())].into_iter().chain(restart).collect()
+                let (id, can_restart) = (&replayable.id, self.server.context.options.server.serve.is_some());
+                let restart = self.recorded.is_costly_to_reach(kind).then_some(Approach::Restart);
+                let all = restart
+                    .into_iter()
+                    .chain([Approach::Tests(id.clone()), Approach::RestartAndTests(id.clone())]);
+                all.filter(|approach| can_restart || !approach.restarts()).collect()
             }
             Need::Unknown => Vec::new(),
         }
@@ -289,7 +285,11 @@ impl<'w, 'a, 'p, 'r> Worker<'w, 'a, 'p, 'r> {
             Err(TestError::Untestable(_)) => false,
             Err(error) => return Err(error),
         };
-        let need = if workload.approach.repeats_tests() { Need::Tests } else { Need::Nothing };
+        let need = if workload.approach.repeats_tests() || workload.approach.restarts() {
+            Need::Tests
+        } else {
+            Need::Nothing
+        };
         let mut others = self.approaches(kind, need);
         if need == Need::Nothing && self.is_first && !self.recorded.is_costly_to_reach(kind) {
             others.push(Approach::Tests(self.recorded.replayables[kind].id.clone()));

@@ -17,7 +17,6 @@ use crate::report::Progress;
 use crate::run::confirm::{Judged, Trial, confirm};
 use crate::run::{Workload, faults, timed};
 use crate::workload::server::course::{Need, ScenarioRun};
-use crate::workload::server::replay::Approach;
 use crate::workload::server::{Server, recording};
 
 /// A stale read involves two requests, so the tests themselves judge it.
@@ -77,7 +76,7 @@ impl Worker<'_, '_, '_, '_> {
         is_main: bool,
     ) -> Result<(), TestError> {
         let (baseline, request) = (&self.baselines[&kind], &self.recorded.requests[kind]);
-        let role = Role { is_main, is_slow: matches!(baseline.workload.approach, Approach::Restart(_)) };
+        let role = Role { is_main, is_slow: baseline.workload.approach.restarts() };
         let selection = Selection {
             can_switch_over: false,
             can_close_connections: true,

@@ -14,13 +14,14 @@ use crate::run::confirm::Judged;
 use crate::run::races::Races;
 use crate::workload::server::clients::{SentRequest, join_issuers};
 use crate::workload::server::course::Need;
-use crate::workload::server::replay::{Approach, Replay};
+use crate::workload::server::replay::Replay;
 
 /// How many pairs of the same two kinds are tried until one has a race.
 const PAIR_ATTEMPTS: usize = 2;
-/// How many clients, and how many requests of the same route, are tried until a generated rival has a race.
+/// How many clients, requests of the same route and fields are tried until a generated rival has a race.
 const CLIENT_ATTEMPTS: usize = 3;
-const VALUE_ATTEMPTS: usize = 2;
+const VALUE_ATTEMPTS: usize = 3;
+const FIELD_ATTEMPTS: usize = 8;
 
 /// A request that the tests have not sent.
 struct GeneratedRival<'a> {
@@ -49,7 +50,7 @@ impl<'w> Worker<'w, '_, '_, '_> {
             }
         }
         let mut holds = between_conflicts(replay.contract(), races.serial_runs(operations));
-        if matches!(replay.approach, Approach::Restart(_)) {
+        if replay.approach.restarts() {
             holds.truncate(1);
         }
         races.test_until_failure(&holds)
@@ -98,7 +99,11 @@ impl<'w> Worker<'w, '_, '_, '_> {
                 });
                 rivals.take(CLIENT_ATTEMPTS).collect()
             }
-            _ => {
+            Pairing::OtherField if requests[kind].updates_rows() => {
+                let messages = own.message.with_fields_of(&requests[kind].response);
+                messages.take(FIELD_ATTEMPTS).map(|message| to_rival(message, own, None)).collect()
+            }
+            Pairing::OtherValues => {
                 let is_similar = |index: &usize| {
                     *index != kind
                         && requests[*index].name == requests[kind].name
@@ -106,11 +111,19 @@ impl<'w> Worker<'w, '_, '_, '_> {
                 };
                 let mut others = Vec::from_iter((0..requests.len()).filter(is_similar));
                 others.sort_by_key(|index| index.abs_diff(kind));
-                let messages = others
-                    .into_iter()
-                    .flat_map(|index| own.message.with_values_of(&replayables[index].request.message));
-                messages.take(VALUE_ATTEMPTS).map(|message| to_rival(message, own, None)).collect()
+                let rivals = others.into_iter().flat_map(|index| {
+                    let other = &replayables[index].request;
+                    // The path may name only a part of a row, such as one entry of a stored list.
+                    let shares_row = own.message.target() != other.message.target()
+                        && requests[kind].writes_rows_of(&requests[index]);
+                    let whole =
+                        shares_row.then(|| GeneratedRival { request: other.clone(), later_state: None });
+                    let variants = own.message.with_values_of(&other.message).into_iter();
+                    whole.into_iter().chain(variants.map(|message| to_rival(message, own, None)))
+                });
+                rivals.take(VALUE_ATTEMPTS).collect()
             }
+            _ => Vec::new(),
         }
     }
 
@@ -119,7 +132,8 @@ impl<'w> Worker<'w, '_, '_, '_> {
         let baseline = &self.baselines[&kind];
         let run = replay.run(&RunPlan { operations: vec![1], ..baseline.plan.clone() })?;
         let works = run.exits == baseline.controls.first().exits && !run.changes.changed_tables().is_empty();
-        Ok(works.then(|| baseline.controls.expected.compare(&run.changes, None).differs()))
+        let comparison = baseline.controls.expected.compare(&run.changes, None);
+        Ok(works.then(|| comparison.differs() || !comparison.undecided.is_empty()))
     }
 
     fn race_generated(
@@ -160,7 +174,7 @@ impl<'w> Worker<'w, '_, '_, '_> {
             _ if replay.approach.repeats_tests() => {
                 return Ok(Judged::without_run(SkipReason::ExpiredRequest));
             }
-            Pairing::OtherKey | Pairing::OtherUser | Pairing::OtherValues => {
+            Pairing::OtherKey | Pairing::OtherUser | Pairing::OtherValues | Pairing::OtherField => {
                 self.race_generated(kind, pairing, replay)?
             }
             Pairing::Refusal | Pairing::Mutual | Pairing::OneWay => {
@@ -179,7 +193,9 @@ impl<'w> Worker<'w, '_, '_, '_> {
             Pairing::Itself | Pairing::OtherKey => true,
             // The tests can supply only one fresh request at a time.
             _ if candidate.kinds.iter().any(|kind| self.course.need(*kind) >= Need::Tests) => false,
-            pairing @ (Pairing::OtherUser | Pairing::OtherValues) => !self.generate(kind, pairing).is_empty(),
+            pairing @ (Pairing::OtherUser | Pairing::OtherValues | Pairing::OtherField) => {
+                !self.generate(kind, pairing).is_empty()
+            }
             Pairing::Refusal | Pairing::Mutual | Pairing::OneWay => true,
         };
         if is_possible && self.server.context.is_selected(&label) && self.prepare(kind)? {
