@@ -34,6 +34,7 @@ impl Process {
     }
 }
 
+/// Returns them without colour codes.
 pub(crate) fn last_lines(output: impl AsRef<Path>) -> Vec<String> {
     let mut bytes = Vec::new();
     // Missing output changes no verdict.
@@ -41,7 +42,7 @@ pub(crate) fn last_lines(output: impl AsRef<Path>) -> Vec<String> {
         file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))?;
         file.read_to_end(&mut bytes)
     });
-    let text = String::from_utf8_lossy(&bytes);
+    let text = anstream::adapter::strip_str(&String::from_utf8_lossy(&bytes)).to_string();
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(OUTPUT_LINES)..].iter().map(|line| (*line).to_owned()).collect()
 }
@@ -49,4 +50,16 @@ pub(crate) fn last_lines(output: impl AsRef<Path>) -> Vec<String> {
 /// Returns the last lines for the end of an error, each after a line break.
 pub(crate) fn quote_output(output: impl AsRef<Path>) -> String {
     last_lines(output).iter().map(|line| format!("\n  {line}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_has_no_colour_codes() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "\x1b[96mINFO\x1b[0m\tcafé\r\nend\n").unwrap();
+        assert_eq!(last_lines(&file), ["INFO\tcafé", "end"]);
+    }
 }
