@@ -43,8 +43,7 @@ func open(address string) *gorm.DB {
 }
 
 func errorCode(err error) uint16 {
-	var server *driver.MySQLError
-	if errors.As(err, &server) {
+	if server, ok := errors.AsType[*driver.MySQLError](err); ok {
 		return server.Number
 	}
 	return 0
