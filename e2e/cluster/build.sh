@@ -66,7 +66,7 @@ make_one "$bin/helm" "two minutes" helm.sh/helm/v3/cmd/helm
 make_one "$bin/etcd" "a minute" ./etcd
 make_one "$bin/coredns" "half a minute" ./coredns
 make_one "$bin/local-path-provisioner" "a minute" github.com/rancher/local-path-provisioner
-[ -x "$bin/pause" ] || gcc -static -O2 -o "$bin/pause" "$here/pause.c"
+[ -x "$bin/pause" ] || gcc -std=c23 -static -O2 -o "$bin/pause" "$here/pause.c"
 python3 "$here/../../packages/mkimage.py" "$bin/pause.tar" localhost/pause:dev /bin/pause "$bin/pause:/bin/pause"
 python3 "$here/../../packages/mkimage.py" "$bin/coredns.tar" localhost/coredns:dev /bin/coredns "$bin/coredns:/bin/coredns"
 python3 "$here/../../packages/mkimage.py" "$bin/local-path.tar" localhost/local-path-provisioner:dev /bin/provisioner \
