@@ -8,11 +8,13 @@ import dataclasses
 import datetime as dt
 import os
 import sys
-from collections.abc import Collection
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 from part_definitions import PartsError
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
 
 RECORD = ".ci/results.txt"
 RECORD_HEADER = """\
@@ -79,7 +81,7 @@ def read_state(names: Collection[str]) -> dict[str, Result]:
             continue
         try:
             results[path.stem] = Result.parse(path.read_text().split())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             warn(f"{path} is ignored, because it has no readable result. The part's next run replaces it.")
     return results
 

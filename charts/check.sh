@@ -74,7 +74,7 @@ check "the cluster's chart renders with everything" render shop "$cluster" "${ev
 reused() { # chart file arguments...
   local chart=$1 file=$2 old code=1
   shift 2
-  old=$(mktemp -d) && cp -r "$charts/$chart" "$old/" && cp "$file" "$old/$chart/values.yaml"
+  old=$(mktemp -d) && cp -R "$charts/$chart" "$old/" && cp "$file" "$old/$chart/values.yaml"
   render shop "$old/$chart" "$@" >"$old/reused" && render shop "$charts/$chart" --values "$file" "$@" >"$old/merged" \
     && diff "$old/reused" "$old/merged" && code=0
   rm -r "$old"
@@ -111,7 +111,7 @@ check "custom endpoints can be configured" holds "onlyReaders: true" \
 # `helm template` omits NOTES.txt, so a copy of the chart renders the notes into a YAML block.
 notes() { # chart arguments...
   local copy code=0
-  copy=$(mktemp -d) && cp -r "$1" "$copy/chart"
+  copy=$(mktemp -d) && cp -R "$1" "$copy/chart"
   echo 'notes: |{{ include (print .Template.BasePath "/NOTES.txt") . | trim | nindent 2 }}' >"$copy/chart/templates/notes.yaml"
   render shop "$copy/chart" --show-only templates/notes.yaml "${@:2}" | sed -n 's/^  //p' || code=1
   rm -r "$copy"

@@ -5,6 +5,7 @@ are counted in PART.md.
 """
 
 import argparse
+import multiprocessing
 import os
 import signal
 import sys
@@ -164,6 +165,8 @@ def main() -> None:
         os.execve(tools.python, [str(tools.python), str(Path(__file__).parent), *sys.argv[1:]], environment)  # noqa: S606
     # Unwinding stops the servers.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    # Workers start servers too, and inherit that handler only through a fork.
+    multiprocessing.set_start_method("fork")
     if options.check:
         if failed := [part for part in options.parts if not passes(part, options, tools)]:
             raise SystemExit(f"these parts failed: {', '.join(failed)}")

@@ -4,13 +4,15 @@ The form is that of sqllogictest; the cells of a row stand apart by tabs, and a 
 """
 
 import re
-from collections.abc import Iterator
-from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import pymysql
 from pymysql.constants import CLIENT, FIELD_TYPE
 from servers import ADMINISTRATOR, ROOT, Login
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
 
 FILES = ROOT / "node/sql/executor/answers"
 # What is there before a file is played; others may have been left by the one before.

@@ -9,14 +9,18 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 from servers import Borealis, Login, MySql, free_port, run
 from suites import Command, Outcome, Tools, ask, outcome, said_by
 
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
 KEYCLOAK, GHOST, DIRECTUS = "26.5.6", "5.99.1", "11.1.2"
+# These releases of Ghost and Directus do not support a current Node.js.
+APPLICATION_NODE = "20"
 PROGRAMS = Path(__file__).parent / "programs"
 MAVEN = ("mvn", "-q", "-B")
 NPM = ("npm", "install", "--no-audit", "--no-fund")
@@ -43,10 +47,13 @@ def installed_applications(tools: Tools, selection: Sequence[str]) -> None:
         once(place / "keycloak", lambda: keycloak_files(place))
     if "WordPress" in selection:
         once(place / "wordpress", lambda: wordpress_files(place))
+    if "Ghost" in selection or "Directus" in selection:
+        create = ("micromamba", "create", "--yes", "--prefix", place / "node", "--channel", "conda-forge")
+        once(place / "node", lambda: run(*create, f"nodejs={APPLICATION_NODE}"))
     if "Ghost" in selection:
         once(place / "ghost", lambda: ghost_files(place))
     if "Directus" in selection:
-        once(place / "directus", lambda: directus_files(place / "directus"))
+        once(place / "directus", lambda: directus_files(place))
 
 
 def once(made: Path, make: Callable[[], object]) -> None:
@@ -61,9 +68,9 @@ def once(made: Path, make: Callable[[], object]) -> None:
 
 def python(place: Path) -> None:
     run(sys.executable, "-m", "venv", place / "python")
-    # Later connectors do without their part in C beside an OpenSSL older than 3.2; the timeouts of what is left are no
-    # network errors to the wrapper.
-    packages = ("aws-advanced-python-wrapper==3.1.0", "mysql-connector-python==9.7.0")
+    # The wrapper treats a read timeout as a network error only with the connector's C extension. That extension has no
+    # build for Python 3.15, which is why .python-version has 3.14.
+    packages = ("aws-advanced-python-wrapper==3.1.0", "mysql-connector-python==26.10.0")
     run(place / "python/bin/pip", "install", "--quiet", *packages)
 
 
@@ -85,6 +92,11 @@ def wordpress_files(place: Path) -> None:
     shutil.rmtree(place / "debian")
 
 
+def node_environment(place: Path) -> dict[str, str]:
+    """Selects the Node.js of Ghost and Directus, and its headers for native modules."""
+    return {**os.environ, "PATH": f"{place}/node/bin:{os.environ['PATH']}", "npm_config_nodedir": f"{place}/node"}
+
+
 def ghost_files(place: Path) -> None:
     run("npm", "pack", "--silent", f"ghost@{GHOST}", cwd=place)
     archive = place / f"ghost-{GHOST}.tgz"
@@ -100,14 +112,15 @@ def ghost_files(place: Path) -> None:
     (place / "ghost/yarn.lock").unlink()
     options = ["--production", "--ignore-scripts", "--ignore-optional", "--ignore-engines", "--non-interactive"]
     options += ["--registry", "https://registry.npmjs.org", "--network-concurrency", "4", "--network-timeout", "600000"]
-    run("npx", "--yes", "yarn@1.22.22", "install", *options, cwd=place / "ghost")
+    run("npx", "--yes", "yarn@1.22.22", "install", *options, cwd=place / "ghost", env=node_environment(place))
 
 
 def directus_files(place: Path) -> None:
-    place.mkdir()
-    run(*NPM, "--ignore-scripts", "--prefix", place, f"directus@{DIRECTUS}", "mysql2@3.11.3")
+    directory, environment = place / "directus", node_environment(place)
+    directory.mkdir()
+    run(*NPM, "--ignore-scripts", "--prefix", directory, f"directus@{DIRECTUS}", "mysql2@3.11.3", env=environment)
     # The only part that it cannot do without and that has to be built.
-    run("npm", "rebuild", "isolated-vm", cwd=place, env={**os.environ, "npm_config_build_from_source": "true"})
+    run("npm", "rebuild", "isolated-vm", cwd=directory, env={**environment, "npm_config_build_from_source": "true"})
 
 
 def java(place: Path, program: str) -> list[str]:
@@ -193,7 +206,7 @@ def ghost(place: Path, login: Login, log: Path) -> list[str]:
         "paths__contentPath": str(place / "ghost/content"),
         "NODE_ENV": "production",
     }
-    with Served(["node", "index.js"], "Ghost booted", log, place / "ghost", settings):
+    with Served([place / "node/bin/node", "index.js"], "Ghost booted", log, place / "ghost", settings):
         return said_by([sys.executable, place / "ghost.py", address])
 
 
@@ -216,7 +229,7 @@ def directus(place: Path, login: Login, log: Path) -> list[str]:
         "SERVE_APP": "false",
         "EMAIL_VERIFY_SETUP": "false",
     }
-    command = ["node", "node_modules/directus/cli.js"]
+    command: Command = [place / "node/bin/node", "node_modules/directus/cli.js"]
     run(*command, "bootstrap", cwd=place / "directus", env={**os.environ, **settings})
     with Served([*command, "start"], "Server started", log, place / "directus", settings):
         return said_by([sys.executable, place / "directus.py", address, email, password])

@@ -1,7 +1,10 @@
 """Assertions for the parts that end at their first difference."""
 
 import time
-from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 
 def wait_until(condition: Callable[[], object], what: str, seconds: int = 180) -> None:

@@ -2,12 +2,14 @@
 
 import re
 import struct
-from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from comparison import Answer
 from pymysql.constants import COMMAND, FIELD_TYPE, FLAG
 from pymysql.protocol import FieldDescriptorPacket, OKPacketWrapper
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 # A parameter's type code, and its value as text.
 Parameter = tuple[int, str]

@@ -6,11 +6,14 @@ client, programs (cases/*.sh) use MySQL's own tools, and programs/pool_and_trans
 
 import os
 import subprocess
-from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from servers import Borealis, MySql, mysql_home
 from suites import Outcome, Tools, heard, outcome, said_by
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 CASES = Path(__file__).parent / "cases"
 PERCONA = ("percona-toolkit", "libdbi-perl", "libdbd-mysql-perl", "libterm-readkey-perl")

@@ -4,13 +4,16 @@ After each one, it compares what an application can observe: the status, generat
 """
 
 import re
+from typing import TYPE_CHECKING
 
-from pymysql.connections import Connection
-from report import Difference
 from rounds import Cases, compare_steps, run_cases
 from schedules import execute
-from statements import Server
 from templates import Expander
+
+if TYPE_CHECKING:
+    from pymysql.connections import Connection
+    from report import Difference
+    from statements import Server
 
 STEPS = 12
 TERMS = {

@@ -9,11 +9,14 @@ entry in WEIGHT_VERSIONS.
 import string
 import sys
 from collections import defaultdict
-from collections.abc import Iterator
 from itertools import product, zip_longest
+from typing import TYPE_CHECKING
 
 from pymysql.connections import Connection
 from servers import ROOT
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 OUTPUT = ROOT / "node/common/sql-types/weights"
 ROOT_COLLATIONS = ("0900_as_cs", "unicode_520_ci", "unicode_ci", "general_ci")

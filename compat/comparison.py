@@ -124,7 +124,7 @@ def same_rows(mysql: Result, borealis: Result, *, is_ordered: bool) -> bool:
         return all(same_cell(*cells, is_approximate=it) for *cells, it in zip(one, other, approximate, strict=True))
 
     if is_ordered:
-        return all(map(same_row, expected, found))
+        return all(map(same_row, expected, found, strict=True))
     unmatched = list((Counter(found) - Counter(expected)).elements())
     for row in (Counter(expected) - Counter(found)).elements():
         match = next((other for other in unmatched if same_row(row, other)), None)
@@ -161,7 +161,7 @@ def difference(sql: str, mysql: Answer, borealis: Answer) -> str | None:
 
 def first_difference(sql: str, mysql: Iterable[Answer], borealis: Iterable[Answer]) -> str | None:
     """Compares the answers to a statement, and then the rows of the table that it changes."""
-    return next(filter(None, map(difference, (sql, ""), mysql, borealis)), None)
+    return next(filter(None, map(difference, (sql, ""), mysql, borealis, strict=False)), None)
 
 
 # MariaDB's scripts, whose results have column names.

@@ -7,18 +7,22 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from applications import MAVEN, PROGRAMS, java, once
 from report import Report
 from servers import Login, run, temporary_borealis
-from suites import Command, Tools
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from suites import Command, Tools
 
 TITLE = "concurrent migrations: Flyway and golang-migrate, each from three processes on three writers"
-GO_MODULES = ("github.com/golang-migrate/migrate/v4@v4.18.1", "github.com/go-sql-driver/mysql@v1.11.0")
+GO_MODULES = ("github.com/golang-migrate/migrate/v4@v4.20.1", "github.com/go-sql-driver/mysql@v1.11.0")
 VERSIONS = range(1, 6)
 TIMEOUT_SECONDS = 300
 

@@ -5,15 +5,18 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Sequence
 from pathlib import Path
 from queue import Empty, Queue
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
 
 from applications import java
 from report import Difference, Report, percent
 from servers import Borealis, run
-from suites import Command, Tools
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from suites import Command, Tools
 
 DOMAIN = "borealis.test"
 FAULTS = {"kill": "start", "stop": "start", "pause": "resume"}  # and what ends them

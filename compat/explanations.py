@@ -4,10 +4,12 @@ import re
 import tomllib
 from functools import cache
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pieces import SUITE_OF_PIECE
-from report import Difference
+
+if TYPE_CHECKING:
+    from report import Difference
 
 FIELDS = ("file", "sql", "answer", "verdict", "mysql", "borealis")
 KINDS = {"not there yet": "Borealis limitation", "about the server": "MySQL-specific"}

@@ -1,13 +1,16 @@
 """Runs the same random transactions on the writer and through a replica that forwards writes."""
 
 import random
+from typing import TYPE_CHECKING
 
-from pymysql.connections import Connection
 from report import Difference
-from rounds import Cases
 from schedules import execute
-from servers import Login
 from statements import Server
+
+if TYPE_CHECKING:
+    from pymysql.connections import Connection
+    from rounds import Cases
+    from servers import Login
 
 SCHEMA = (
     "CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(10, 2))",

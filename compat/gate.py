@@ -12,12 +12,16 @@ import re
 import textwrap
 import tomllib
 from collections import defaultdict
-from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from explanations import explain
-from report import Difference, Report
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from report import Difference, Report
 
 DIRECTORY = Path(__file__).with_name("known")
 TOO_FEW_CASES = "too few cases"
@@ -35,7 +39,7 @@ class KnownDifferences:
     optional: set[Key] = field(default_factory=set)
 
     @staticmethod
-    def parse(text: str) -> "KnownDifferences":
+    def parse(text: str) -> KnownDifferences:
         content = tomllib.loads(text)
         required, optional = (
             {(kind, str(case)) for kind, cases in content.get(name, {}).items() for case in cases}
@@ -44,7 +48,7 @@ class KnownDifferences:
         return KnownDifferences(content["minimum_cases"], required, optional)
 
     @staticmethod
-    def load(part: str) -> "KnownDifferences":
+    def load(part: str) -> KnownDifferences:
         return KnownDifferences.parse((DIRECTORY / f"{part}.toml").read_text())
 
     def render(self, part: str) -> str:

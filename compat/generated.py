@@ -3,17 +3,20 @@
 A statement with different answers is shrunk as far as the difference stays, so that it shows the cause.
 """
 
-from collections.abc import Callable
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import grammar
 from comparison import Answer, difference, only
 from explanations import explain
-from pymysql.connections import Connection
 from pymysql.constants.COMMAND import COM_QUERY
 from report import Difference
-from rounds import Cases
 from statements import BROKEN, Server, cut, told
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pymysql.connections import Connection
+    from rounds import Cases
 
 # So many statements see the same tables.
 ROUND = 1000

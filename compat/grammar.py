@@ -6,7 +6,6 @@ A part gives way to a smaller one of its kind, so a statement that shows a diffe
 import random
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeVar
 
 # What a column is called says its type; the first are in every table.
 COLUMNS = {
@@ -112,21 +111,18 @@ CELLS: dict[str, Sequence[str | float | None]] = {
 TEXTS = ["", "a", "b", "ab", "Abc", "x y", "1", "12ab", "1.5", "10", "é", "a,b", "2024-01-15", "zz", None]
 
 
-Choice = TypeVar("Choice")
-
-
 class Part:
     """A piece of a statement: text and smaller parts. `kind` says what may stand in its place; "more" can be left out."""
 
     __slots__ = ("kind", "parts")
 
-    def __init__(self, kind: str, *parts: "str | Part") -> None:
+    def __init__(self, kind: str, *parts: str | Part) -> None:
         self.kind, self.parts = kind, parts
 
     def __str__(self) -> str:
         return "".join(map(str, self.parts))
 
-    def each(self) -> Iterator["Part"]:
+    def each(self) -> Iterator[Part]:
         """Itself and all that is in it, the larger first."""
         waiting = [self]
         while waiting:
@@ -134,7 +130,7 @@ class Part:
             yield part
             waiting += [inner for inner in part.parts if isinstance(inner, Part)]
 
-    def smaller(self) -> Sequence[tuple["str | Part", ...]]:
+    def smaller(self) -> Sequence[tuple[str | Part, ...]]:
         """What it may become."""
         if self.kind == "more":
             return [("",)] if self.parts != ("",) else []
@@ -170,7 +166,7 @@ class Writer:
         self.aliases = 0
         self.sources: list[Source] = []  # the innermost last
 
-    def pick(self, *choices: Choice) -> Choice:
+    def pick[Choice](self, *choices: Choice) -> Choice:
         return self.random.choice(choices)
 
     def chance(self, percent: int) -> bool:

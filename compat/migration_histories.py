@@ -5,13 +5,15 @@ The files come from Go modules. Before you add or upgrade one, check that its SQ
 
 import json
 import re
-from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from report import Difference, Report, percent
 from servers import KEPT, MYSQL_RELEASES, run
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
 
 TITLE = "the migration histories of Temporal, Mattermost, Authelia and Ory Hydra, directly and through replicas"
 

@@ -12,13 +12,16 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pieces
 from suites import Outcome
 from tools import DEBIAN
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
 
 COMPAT = Path(__file__).parent
 # These have the pinned versions, MySQL's options, and the format of an entry.
@@ -108,7 +111,7 @@ def entry_path(part: str, mysql_version: str, inputs: Inputs, installed: Path, s
 def load(entry: Path) -> Outcome | None:
     try:
         content = json.loads(entry.read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     match content:
         case {"passed": int(passed), "failed": list(failed), "lines": list(lines)}:

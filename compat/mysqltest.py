@@ -2,7 +2,10 @@
 
 import re
 from dataclasses import dataclass, field
-from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 # Words that begin a command and no SQL.
 COMMANDS = frozenset(
@@ -25,7 +28,7 @@ class Step:
     line: int
     command: str
     text: str
-    steps: list["Step"] = field(default_factory=list)
+    steps: list[Step] = field(default_factory=list)
 
 
 class Reader:

@@ -4,8 +4,11 @@ The page itself keeps them: a run of some parts puts in what these have found, a
 """
 
 import re
-from collections.abc import Sequence
-from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
 
 HEAD = """# Compatibility test results
 

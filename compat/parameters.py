@@ -2,19 +2,23 @@
 
 import random
 import re
-from collections.abc import Callable
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import binary_protocol
 import generated
 import grammar
 from binary_protocol import Parameter
 from comparison import TRAILING_ZEROS, Answer, first_difference, is_only_error_code, without_trailing_zeros
-from pymysql.connections import Connection
 from pymysql.constants import FIELD_TYPE
-from report import Difference
-from rounds import Cases
 from statements import BROKEN, Server, told
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pymysql.connections import Connection
+    from report import Difference
+    from rounds import Cases
 
 # In a statement's text, this encloses a literal and names the type code with which it is bound.
 MARKER = re.compile(r"«(\d+) (.*?)»")

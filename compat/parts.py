@@ -1,13 +1,12 @@
 """Runs one part of the comparison, and returns its report."""
 
-import argparse
 import concurrent.futures
 import re
 import statistics
 import sys
 import time
-from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import concurrent_migrations
 import drivers
@@ -33,6 +32,10 @@ from servers import (
 )
 from suites import SUITES, Outcome, Tools, compare_outcomes
 from tools import TITLE, installed_tools, use_tools
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Sequence
 
 SCRIPT_WORKERS = 2
 

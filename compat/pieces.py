@@ -3,7 +3,10 @@
 A piece is a part with its own list in known/. A suite consists of its pieces and nothing else, so no test is left out.
 """
 
-from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 # The members of each piece: Django's test applications that use the database, applications, or programs in toolbox/.
 PIECES = {

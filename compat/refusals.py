@@ -1,11 +1,15 @@
 """Runs random everyday migrations on two tables with foreign keys, and compares which statements are refused."""
 
-from pymysql.connections import Connection
-from report import Difference
+from typing import TYPE_CHECKING
+
 from rounds import Cases, compare_steps, run_cases
 from schedules import execute
-from statements import Server
 from templates import Expander
+
+if TYPE_CHECKING:
+    from pymysql.connections import Connection
+    from report import Difference
+    from statements import Server
 
 STEPS = 5
 TERMS = {

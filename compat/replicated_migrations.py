@@ -1,14 +1,17 @@
 """Runs the migrations of refusals.py on MySQL 8.0 and 8.4 with the binary log on, directly and through replicas."""
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import refusals
 from comparison import is_only_error_code
-from report import Difference
-from rounds import Cases
 from servers import MYSQL_RELEASES
 from templates import Expander
 from topology import Topology, topology
+
+if TYPE_CHECKING:
+    from report import Difference
+    from rounds import Cases
 
 TABLES = (
     "SET sql_generate_invisible_primary_key = {OFF|OFF|OFF|ON}",

@@ -3,9 +3,12 @@
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
-from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+    from pathlib import Path
 
 
 @dataclass
@@ -50,7 +53,7 @@ class Report:
         path.write_text(json.dumps(asdict(self)))
 
     @staticmethod
-    def load(path: Path) -> "Report":
+    def load(path: Path) -> Report:
         fields = json.loads(path.read_text())
         return Report(**fields | {"differences": [Difference(**one) for one in fields["differences"]]})
 

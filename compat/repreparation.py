@@ -2,16 +2,19 @@
 
 import random
 import re
+from typing import TYPE_CHECKING
 
 import binary_protocol
 from binary_protocol import Parameter
 from comparison import TRAILING_ZEROS, Answer, exact_difference, only
 from parameters import execute_using
-from pymysql.connections import Connection
 from pymysql.constants import FIELD_TYPE
 from report import Difference
 from rounds import Cases, run_cases
 from statements import BROKEN, Server, told
+
+if TYPE_CHECKING:
+    from pymysql.connections import Connection
 
 EXECUTIONS = 4
 SETUP = [

@@ -3,16 +3,20 @@
 import random
 import select
 import time
-from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import pymysql
-from pymysql.connections import Connection
 from pymysql.constants.COMMAND import COM_QUERY
 from report import Difference
-from rounds import Cases
-from servers import Login
 from statements import Server
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pymysql.connections import Connection
+    from rounds import Cases
+    from servers import Login
 
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 FOREIGN_KEY = "ALTER TABLE t ADD FOREIGN KEY (k) REFERENCES p (id) ON DELETE {0} ON UPDATE {0}"

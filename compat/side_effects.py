@@ -1,13 +1,16 @@
 """Compares how often MySQL and Borealis call a stored function in random statements."""
 
 import random
+from typing import TYPE_CHECKING
 
 from comparison import observation_difference
-from pymysql.connections import Connection
 from report import Difference
 from rounds import Cases, run_cases
 from schedules import execute
-from statements import Server
+
+if TYPE_CHECKING:
+    from pymysql.connections import Connection
+    from statements import Server
 
 SCHEMA = (
     "DROP DATABASE IF EXISTS side_effects",

@@ -7,18 +7,22 @@ touches something else that differs already is a "follow-up". A statement that n
 import re
 import struct
 import time
-from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pymysql
 from comparison import Answer, script_difference, shown
 from explanations import pattern
 from mysqltest import Step, read
-from pymysql.connections import Connection
 from pymysql.constants import SERVER_STATUS
 from report import Difference
-from servers import Login
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from pymysql.connections import Connection
+    from servers import Login
 
 HERE = Path(__file__).parent
 # Where Debian's package has the scripts.

@@ -1,15 +1,19 @@
 """Runs random procedures, functions and triggers, and compares their control flow, conditions and changes with MySQL's."""
 
-from collections.abc import Iterator
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from comparison import observation_difference
-from pymysql.connections import Connection
 from report import Difference
 from rounds import Cases, run_cases
 from schedules import execute
-from statements import Server
 from templates import Expander
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pymysql.connections import Connection
+    from statements import Server
 
 SCHEMA = (
     "DROP DATABASE IF EXISTS stored_programs",
@@ -72,13 +76,13 @@ class Step:
     """A statement. It stays valid when any of the steps in its body is removed."""
 
     before: str
-    body: list["Step"] = field(default_factory=list)
+    body: list[Step] = field(default_factory=list)
     after: str = ""
 
     def __str__(self) -> str:
         return " ".join([self.before, *map(str, self.body), self.after]).strip()
 
-    def each(self) -> Iterator["Step"]:
+    def each(self) -> Iterator[Step]:
         yield self
         for step in self.body:
             yield from step.each()

@@ -53,7 +53,7 @@ class Tools:
         self.python = directory / "python/bin/python"
         if not self.python.exists():
             run(sys.executable, "-m", "venv", directory / "python")
-            self.install("pymysql==1.1.2")
+            self.install("pymysql==1.2.4")
 
     def install(self, *packages: str) -> None:
         run(self.python, "-m", "pip", "install", "--quiet", *packages)
@@ -200,9 +200,9 @@ def programs(tools: Tools, server: MySql | Borealis, log: Path, _selection: Sequ
         wanted = ["sequelize@6.37.8", "mysql2@3.27.0", "typeorm@1.1.4", "reflect-metadata@0.2.2", "knex@3.3.0"]
         run("npm", "install", "--no-audit", "--no-fund", "--prefix", place, *wanted)
         run("go", "mod", "init", "programs", cwd=place)
-        run("go", "get", "gorm.io/gorm@v1.31.1", "gorm.io/driver/mysql@v1.6.0", cwd=place)
+        run("go", "get", "gorm.io/gorm@v1.31.2", "gorm.io/driver/mysql@v1.6.1", cwd=place)
         run(sys.executable, "-m", "venv", place / "python")
-        run(place / "python/bin/pip", "install", "--quiet", "mlflow==3.18.2", "pymysql==1.2.4")
+        run(place / "python/bin/pip", "install", "--quiet", "mlflow==3.19.0", "pymysql==1.2.4")
     for program in own.iterdir():
         shutil.copy(program, place)
     run("go", "build", "-o", "gorm", "gorm.go", cwd=place)

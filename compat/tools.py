@@ -8,12 +8,15 @@ import re
 import shutil
 import sys
 import tempfile
-from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from applications import MAVEN, NPM, once
 from servers import Borealis, Login, MySql, mysql_home, run
 from suites import Outcome, Tools, ask, outcome, said_by
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 TITLE = (
     "tools: phpMyAdmin, Adminer, mysqld_exporter, ActiveRecord, drizzle-kit, Percona Toolkit, mydumper, mycli, "

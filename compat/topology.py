@@ -3,19 +3,22 @@
 import re
 import tempfile
 import time
-from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pymysql
 from comparison import observation_difference
-from pymysql.connections import Connection
 from pymysql.constants import CLIENT
 from pymysql.cursors import DictCursor
 from report import Difference
 from servers import KEPT, Borealis, Login, MySql, mysql_home
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pymysql.connections import Connection
 
 DATABASE = "migrated"
 RESET = (

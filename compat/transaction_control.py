@@ -4,14 +4,18 @@ After each one, it compares the result, the status flags, and the rows and locks
 also increments a counter, which shows when the first one takes its snapshots.
 """
 
-from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
-from pymysql.connections import Connection
-from report import Difference
 from rounds import Cases, compare_steps
 from schedules import execute
-from statements import Server
 from templates import Expander
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pymysql.connections import Connection
+    from report import Difference
+    from statements import Server
 
 STEPS = 14
 # SERVER_STATUS_IN_TRANS, SERVER_STATUS_AUTOCOMMIT and SERVER_STATUS_IN_TRANS_READONLY.

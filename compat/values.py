@@ -7,14 +7,17 @@ import datetime as dt
 import json
 import re
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from comparison import exact_difference, only
 from parameters import BindingPair
 from pymysql.constants import FIELD_TYPE
 from report import Difference
-from rounds import Cases
-from statements import Server
 from templates import Expander
+
+if TYPE_CHECKING:
+    from rounds import Cases
+    from statements import Server
 
 ROWS = 40
 # Each letter names two columns, such as i1 and i2.

@@ -1,13 +1,15 @@
 """The parts that generate their cases from a seed."""
 
 from collections import Counter
-from collections.abc import Iterator
 from dataclasses import replace
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from comparison import is_only_error_code
 from report import Difference, Report, percent
 from servers import Borealis, MySql, server_pair
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 
 class Workload(NamedTuple):

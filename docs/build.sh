@@ -16,7 +16,7 @@ source_url=${SOURCE_URL:-file://${PWD// /%20}}
 
 rm -rf "$copy"
 mkdir -p "$copy"
-cp -r book.toml docs "$copy"
+cp -R book.toml docs "$copy"
 rm "$copy/docs/build.sh"
 
 unlisted=0

@@ -169,7 +169,7 @@ service_of_a_job() {
 get_python() {
   [ -x "$libraries/python/bin/pytest" ] || {
     python3 -m venv "$libraries/python" && "$libraries/python/bin/pip" install --quiet --disable-pip-version-check \
-      testcontainers==4.15.0 pymysql==1.2.4 cryptography sqlalchemy==2.1.10 pytest
+      testcontainers==4.16.0 pymysql==1.2.4 cryptography sqlalchemy==2.1.11 pytest
   }
 }
 of_python() { "$libraries/python/bin/pytest" -q -p no:cacheprovider "$tests"; }

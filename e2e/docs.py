@@ -25,9 +25,12 @@ import tempfile
 import textwrap
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
 
 ROOT = Path(__file__).resolve().parents[1]
 TIMEOUT_SECONDS = 90
@@ -127,7 +130,7 @@ def wait_until(condition: Callable[[], bool], seconds: int = TIMEOUT_SECONDS) ->
 class Terminal:
     """One block of commands in a shell of its own. Variables pass from block to block through a file."""
 
-    def __init__(self, session: "Session", step: Step) -> None:
+    def __init__(self, session: Session, step: Step) -> None:
         self.home, self.timeout_seconds = session.home, session.timeout_seconds
         self.expected: list[str] = []
         self.log = session.home.parent / f"terminal-{len(session.terminals)}.log"

@@ -14,10 +14,13 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from docs import ROOT, PageError, Session, Step, open_session, parse, wait_until
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 README, QUICKSTART = ROOT / "README.md", ROOT / "docs/getting-started/kind.md"
 # `make kind` creates a Kubernetes cluster in a single block.
@@ -113,7 +116,7 @@ def check_example_job(client: Client) -> str:
     return "the example Job finds its image and the cluster"
 
 
-def record_quorum_time(watch: "subprocess.Popen[str]", old_uids: list[str], times: list[float]) -> None:
+def record_quorum_time(watch: subprocess.Popen[str], old_uids: list[str], times: list[float]) -> None:
     """Record when enough replacement pods are ready to form a write quorum with the pods that were not deleted."""
     ready: set[str] = set()
     for line in watch.stdout or ():

@@ -377,7 +377,7 @@ load_while() {
   local cluster=$1 endpoint=$2
   shift 2
   in_pod writer "$cluster" load "$endpoint:3306" 10 "$(now_ms)"
-  warm() { k logs writer 2>/dev/null | grep -q '^warm'; }
+  warm() { grep -q '^warm' < <(k logs writer 2>/dev/null); }
   wait_until 30 "some hundred writes" warm || return 1
   began=$(now_ms)
   "$@" >/dev/null 2>&1 || {

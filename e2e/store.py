@@ -13,14 +13,16 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 sys.path.append(str(Path(__file__).resolve().parent / "launcher"))
 from playground import Playground, PlaygroundError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 BUCKET, STORE = "backups", "http://127.0.0.1:8333"
 KEYS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}

@@ -11,7 +11,7 @@ put_volumes() {
   rm -rf "$work/stored" && mkdir "$work/stored" && tar -xJf "$released/$1.tar.xz" -C "$work/stored" || return 1
   for node in 0 1 2; do
     read -r volume place < <(kubectl get persistentvolumes -o jsonpath='{range .items[?(@.status.phase=="Available")]}{.metadata.name} {.spec.local.path}{"\n"}{end}' | grep "^bnode$((node + 1))-")
-    cp -r "$work/stored/storage/stored-storage-$node/." "$place/" && chown -R 65532:65532 "$place" || return 1
+    cp -R "$work/stored/storage/stored-storage-$node/." "$place/" && chown -R 65532:65532 "$place" || return 1
     k apply -f - >/dev/null <<Y || return 1
 apiVersion: v1
 kind: PersistentVolumeClaim

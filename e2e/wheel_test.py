@@ -1,10 +1,13 @@
 """Runs in an environment that has only the wheel and its dependencies, and is not activated."""
 
 import importlib.metadata
+from typing import TYPE_CHECKING
 
 import pymysql
 import pytest
-from borealis_db import Borealis
+
+if TYPE_CHECKING:
+    from borealis_db import Borealis
 
 
 def test_rows_survive_a_failover(borealis: Borealis) -> None:

@@ -6,7 +6,7 @@ url=$1 image=$2 out=$3
 root=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-cp -r "$root"/charts/{borealis-operator,aurora-cluster} "$work"
+cp -R "$root"/charts/{borealis-operator,aurora-cluster} "$work"
 for chart in "$work"/*/Chart.yaml; do
   printf '%s\n' "home: $url" "sources: [$url]" >>"$chart"
 done

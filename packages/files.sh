@@ -78,7 +78,7 @@ mapfile -t packages < <({ dpkg-query --search "${from_host[@]}" "${from_host[@]#
 install -D -m 644 -t "$root/licenses" "$source"/{LICENSE,NOTICE}
 python3 "$source/packages/licenses.py" >"$root/licenses/THIRD-PARTY-LICENSES"
 mkdir -p "$root/usr/share"
-cp -rL /usr/share/common-licenses "$root/usr/share/"
+cp -RL /usr/share/common-licenses "$root/usr/share/"
 for package in "${packages[@]}"; do
   install -D -m 644 "/usr/share/doc/$package/copyright" "$root/licenses/debian/$package"
 done

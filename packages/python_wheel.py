@@ -23,7 +23,7 @@ Summary: MySQL-compatible clusters that behave like Amazon Aurora, with a pytest
 License-Expression: Apache-2.0
 {license_files}
 Classifier: Framework :: Pytest
-Requires-Python: >=3.11
+Requires-Python: >=3.14
 Requires-Dist: PyMySQL[rsa]>=1.1
 Requires-Dist: pytest>=8
 """

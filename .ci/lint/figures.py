@@ -7,8 +7,11 @@ line of prose with a duration or a percentage.
 
 import re
 import sys
-from collections.abc import Iterator
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
 THROUGHPUT, PLAYGROUND = "bench/results.md", "bench/failover.md"

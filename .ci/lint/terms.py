@@ -8,8 +8,11 @@ string literal without spaces.
 
 import re
 import sys
-from collections.abc import Iterator
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 MAX_RUST_LINES = 800
 RETIRED = {

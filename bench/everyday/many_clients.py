@@ -1,12 +1,15 @@
 """Workloads with many connections."""
 
 import secrets
-from collections.abc import Iterator
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from many_tables import create_table
 from pymysql import Connection
 from server import Server, Step, execute, fresh_database
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 
 def connect(server: Server) -> Iterator[Step]:

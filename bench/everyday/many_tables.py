@@ -1,9 +1,12 @@
 """Workloads on a schema of many small tables."""
 
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
 
 from server import Server, Step, execute, fresh_database, sql
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 
 def create_table(n: int) -> str:

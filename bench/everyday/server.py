@@ -3,13 +3,15 @@
 import os
 import subprocess
 import time
-from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
-from typing import IO
+from typing import IO, TYPE_CHECKING
 
 from pymysql import Connection
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
 
 SAMPLE_SECONDS = 0.25
 SETTLE_SECONDS_MAX = 180

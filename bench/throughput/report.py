@@ -2,11 +2,14 @@
 
 import math
 import statistics
-from collections.abc import Callable, Iterable
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from chart import bar_chart
 from sample import HOT_ROW_CLIENTS, UNIFORM, Sample, Settings
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from pathlib import Path
 
 # The pseudo-test that holds a playground's startup time and idle memory use.
 IDLE = "idle"

@@ -25,7 +25,7 @@ class Address:
     port: int
 
     @staticmethod
-    def parse_list(text: str) -> list["Address"]:
+    def parse_list(text: str) -> list[Address]:
         return [Address(host, int(port)) for host, port in (address.split(":") for address in text.split(","))]
 
 
@@ -55,7 +55,7 @@ class Servers:
             for thread in Path(f"/proc/{pid}/task").iterdir():
                 try:
                     name, used = name_and_cpu_seconds(thread / "stat")
-                except (FileNotFoundError, ProcessLookupError):
+                except FileNotFoundError, ProcessLookupError:
                     continue
                 seconds[thread.name, name] = used
         return seconds

@@ -3,13 +3,16 @@
 import itertools
 import re
 import statistics
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from sample import HOT_ROW_CLIENTS, UNIFORM, Sample, Settings
 from subject import DATABASE, Address, Servers, output_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 SYSBENCH_TABLES = 4
 WARM_ATTEMPTS = 4

@@ -1,13 +1,17 @@
 """Compares the events of every character set with MySQL's, and then lets MySQL apply them as a replica."""
 
-from collections.abc import Iterator
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from assertions import require_equal, wait_until
-from servers import Login
 
 from .events import capture
 from .readers import executed_gtids, query, start_replica
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from servers import Login
 
 DATABASE = "charsets"
 QUICK_CHARSETS = ["latin1", "gbk", "ujis", "gb18030", "utf32"]

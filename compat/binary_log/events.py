@@ -3,13 +3,16 @@
 import random
 import struct
 import subprocess
-from collections.abc import Iterable, Iterator
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from servers import Login, mysql_home, run
 
 from .readers import mysqlbinlog
 from .workload import SCHEMA, TYPES, connect, typed_row
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
 
 ROWS = (30, 31, 32)
 # Values that some clients cannot decode, or that are too large for the workload.

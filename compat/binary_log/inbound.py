@@ -1,9 +1,9 @@
 """Lets Borealis follow a real MySQL, through faults on both sides and through events that it must refuse."""
 
 import tempfile
-from collections.abc import Iterable
 from contextlib import ExitStack
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pymysql
 from assertions import require_equal, wait_until
@@ -12,6 +12,9 @@ from servers import Borealis, Login, MySql, mysql_home
 from .proxy import Proxy
 from .readers import GTID_OPTIONS, Row, query
 from .workload import SCHEMA, Workload, connect
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 # A killed source must not lose a transaction that its log has.
 SOURCE_OPTIONS = (*GTID_OPTIONS, "--innodb-flush-log-at-trx-commit=2", "--max-binlog-size=1000000")

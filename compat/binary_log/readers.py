@@ -7,11 +7,9 @@ import subprocess
 import threading
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pymysql
 from applications import MAVEN, once
@@ -23,6 +21,10 @@ from pymysqlreplication.row_event import DeleteRowsEvent, UpdateRowsEvent, Write
 from servers import ROOT, Login, MySql, mysql_home, run
 
 from .workload import TABLES, TYPES, connect
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
 
 Row = dict[str, Any]
 Tables = dict[str, dict[int, Row]]

@@ -5,19 +5,22 @@ import re
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import answers
 import pymysql
 from assertions import wait_until
-from pymysql.connections import Connection
 from pymysql.constants import CLIENT
 from servers import Borealis, Login
 
 from .readers import Replica, query
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from pymysql.connections import Connection
 
 SCENARIOS = Path(__file__).with_name("schema_changes.sql")
 SYSTEM_DATABASES = "'information_schema', 'mysql', 'performance_schema', 'sys'"

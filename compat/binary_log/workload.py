@@ -3,10 +3,13 @@
 import random
 import threading
 from collections import Counter
+from typing import TYPE_CHECKING
 
 import pymysql
-from pymysql.connections import Connection
-from servers import Login
+
+if TYPE_CHECKING:
+    from pymysql.connections import Connection
+    from servers import Login
 
 MEMBERS = ",".join(f"'m{number}'" for number in range(40))
 # Each column type, with some of its values.

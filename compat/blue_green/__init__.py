@@ -11,10 +11,10 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pymysql
 from applications import MAVEN, once, python
@@ -22,6 +22,9 @@ from assertions import require_equal, wait_until
 from servers import KEPT, ROOT, Borealis
 from servers import run as run_command
 from suites import ask
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
 
 HERE, PLACE = Path(__file__).parent, KEPT / "blue-green"
 DOMAIN = "borealis.local-1.rds.amazonaws.com"

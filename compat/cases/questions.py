@@ -15,12 +15,14 @@ a statement, on a line of its own:
 import re
 import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pymysql
 from pymysql.constants import CLIENT, FIELD_TYPE
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 # A long text is a long text, whatever its length may be.
 TYPES = {number: re.sub(".*_BLOB", "BLOB", name) for name, number in vars(FIELD_TYPE).items() if name.isupper()}

@@ -3,7 +3,7 @@
 import os
 import pwd
 import stat
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from journey_support import (
     ADMIN_PASSWORD,
@@ -16,6 +16,9 @@ from journey_support import (
     setting,
     temporary_server,
 )
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 VERSION = "1.25.5"
 PREFIX = DOWNLOADS / f"gitea-{VERSION}"

@@ -1,7 +1,7 @@
 """Keycloak from Maven Central, in production mode: create a group and a user in it, rename the user, and log in."""
 
 import shutil
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from journey_support import (
     ADMIN_PASSWORD,
@@ -15,6 +15,9 @@ from journey_support import (
     setting,
     temporary_server,
 )
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 VERSION = "26.5.6"
 DISTRIBUTION = DOWNLOADS / f"keycloak-{VERSION}"

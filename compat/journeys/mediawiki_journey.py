@@ -1,8 +1,7 @@
 """Debian's MediaWiki on PHP's built-in server: log in, create a page, edit it, and view it."""
 
 import re
-from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from journey_support import (
     ADMIN_PASSWORD,
@@ -16,6 +15,9 @@ from journey_support import (
     run,
     setting,
 )
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 HOME = DOWNLOADS / "mediawiki"
 SETTINGS = """

@@ -5,10 +5,9 @@ MySQL's results are recorded in node/sql/executor/src/tests/access_control/privi
 
 import itertools
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import pymysql
 from comparison import error_difference
@@ -17,6 +16,9 @@ from report import Difference
 from servers import ROOT, Login
 
 from privileges.accounts import ACCOUNTS, Account
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
 
 HERE = Path(__file__).parent
 RECORDED = ROOT / "node/sql/executor/src/tests/access_control/privileges.tsv"

@@ -1,7 +1,9 @@
 """The sets of grants of the privilege matrix: each privilege at each level, alone and in combinations."""
 
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
 
 COLUMN = ["SELECT", "INSERT", "UPDATE", "REFERENCES"]
 TABLE = [*COLUMN, "DELETE", "CREATE", "DROP", "INDEX", "ALTER", "CREATE VIEW", "SHOW VIEW", "TRIGGER", "GRANT OPTION"]

@@ -17,9 +17,12 @@ import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from sqlalchemy import URL, Connection, Engine, create_engine, exc, text
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 THREADS, ACCOUNTS, BALANCE, LONG = 6, 20, 1000, 500
 # Each thread writes this often without any thread failing, before and after the failover.

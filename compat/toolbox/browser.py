@@ -82,7 +82,7 @@ class Page(HTMLParser):
         if self.begun and self.told:
             self.text += words
 
-    def submit(self, having: str, fields: Fields) -> "Page":
+    def submit(self, having: str, fields: Fields) -> Page:
         """Sends the form that has a field of this name."""
         for action, given in self.forms:
             if having in given:

@@ -10,14 +10,18 @@ import re
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pymysql
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
+from typing import TYPE_CHECKING
+
 from playground import Playground
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 TIMEOUT_SECONDS = 120
 

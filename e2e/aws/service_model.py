@@ -5,9 +5,12 @@ To update that file, run this script with the Python that e2e/aws/client.sh inst
 
 import re
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import botocore.session
-from botocore.model import OperationModel, Shape
+
+if TYPE_CHECKING:
+    from botocore.model import OperationModel, Shape
 
 SOURCES = Path(__file__).parents[2] / "node/control/aws/src"
 HEADER = """\

@@ -2,12 +2,15 @@
 
 import threading
 import time
-from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 import boto3
 import pymysql
 from backends import BACKEND
 from here import HERE
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 RDS = boto3.client("rds", **HERE)
 LOGIN = {"user": "root", "password": "secret%word", "connect_timeout": 5}

@@ -5,8 +5,8 @@ The few tests of one back end's own behaviour are here too, because they use the
 
 import json
 import subprocess
-from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
 
 import boto3
 import pymysql
@@ -15,6 +15,9 @@ from backends import BACKEND
 from botocore.exceptions import ClientError
 from here import HERE, SOON
 from shop import ENGINE, LOGIN, RDS, ask, cluster, events, fail_over_under_load, until, writer
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 # With `--port 0`, the endpoints take a port from the block that also holds the instances' HTTP ports.
 PLAYGROUND_OPTIONS = ("--port", "0")

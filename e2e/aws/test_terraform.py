@@ -3,12 +3,15 @@
 import json
 import os
 import subprocess
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 import boto3
 import pymysql
 from here import HERE
 from shop import RDS, cluster
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 CONFIGURATION = """
 terraform {

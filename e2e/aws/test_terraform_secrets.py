@@ -1,11 +1,14 @@
 """Terraform's Secrets Manager resources: applied, unchanged, changed and destroyed."""
 
 import json
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 import boto3
 from here import HERE
 from test_terraform import Terraform
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 SECRETS = boto3.client("secretsmanager", **HERE)
 CONFIGURATION = """

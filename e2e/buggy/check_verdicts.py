@@ -181,7 +181,7 @@ def survives(admin: sqlalchemy.Connection, service: dict[str, Any], rule: str) -
         if rule == HOLD_REPLICAS:
             with contextlib.redirect_stdout(io.StringIO()):
                 service["print_receipt"](order)
-    except (sqlalchemy.exc.OperationalError, sqlalchemy.exc.NoResultFound):
+    except sqlalchemy.exc.OperationalError, sqlalchemy.exc.NoResultFound:
         return False
     finally:
         if any(hits != 1 for _, hits in admin.exec_driver_sql("ALTER SYSTEM END SIMULATION")):

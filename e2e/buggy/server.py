@@ -9,13 +9,16 @@ import os
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pymysql
-from pymysql.cursors import Cursor
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pymysql.cursors import Cursor
 
 IS_FIXED = sys.argv[2] == "fixed"
 LOCK = " FOR UPDATE" if IS_FIXED else ""

@@ -20,7 +20,7 @@ import_python_image() { # NAME
     PATH=$PATH:/sbin ldconfig -p | grep -oP '=> \K.*/lib(gcc_s|pthread|dl|rt)\.so.*'
   } | sort -u | xargs cp --dereference --parents --target-directory "$files"
   tar -c --exclude=test --exclude='config-*' -C / "${standard_library#/}" | tar -x -C "$files"
-  cp -r "$libraries"/checkout/lib/*/site-packages "$files/packages"
+  cp -R "$libraries"/checkout/lib/*/site-packages "$files/packages"
   cp /bin/sh "$files/bin"
   ln -s "$interpreter" "$files/bin/python"
   tar -c -C "$files" . | engine import --change 'ENV PATH=/usr/local/bin:/bin' --change 'ENV PYTHONPATH=/packages' - "$1"

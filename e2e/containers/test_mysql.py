@@ -2,11 +2,14 @@
 
 import os
 import time
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 import sqlalchemy
 from sqlalchemy.exc import OperationalError
 from testcontainers.community.mysql import MySqlContainer
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 IMAGE = os.environ["IMAGE"]
 

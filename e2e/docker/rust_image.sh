@@ -24,7 +24,7 @@ echo 'deb [trusted=yes] file:/packages ./' >"$files/etc/apt/sources.list"
 
 toolchain=$(rustc --print sysroot)
 cp "$toolchain"/bin/{cargo,rustc} "$files/usr/local/bin"
-cp -r "$toolchain/lib" "$files/usr/local"
+cp -R "$toolchain/lib" "$files/usr/local"
 # The Dockerfile mounts a cache over Cargo's registry directory, so the crates cannot be there.
 cargo vendor --quiet --locked "$files/crates"
 mkdir "$files/.cargo"

@@ -8,12 +8,14 @@ import json
 import re
 import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import binaries
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 RELEASED = Path(__file__).with_name("released.txt")
 

@@ -6,12 +6,14 @@ It needs only the standard library, because the suites run in different virtual 
 import json
 import os
 import subprocess
-from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
 
 ROOT = Path(__file__).resolve().parents[2]
 NODE = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/borealis-node"

@@ -11,17 +11,21 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
+from typing import TYPE_CHECKING
+
 from playground import Playground, temporary_playground
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 HERE = Path(__file__).resolve().parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "target"))
 TOOLS = TARGET / "pools"
-PYTHON = ["pymysql==1.2.4", "cryptography==46.0.3", "sqlalchemy==2.1.10"]
-AWS_PYTHON = ["aws-advanced-python-wrapper==3.1.0", "mysql-connector-python==9.4.0"]
+PYTHON = ["pymysql==1.2.4", "cryptography==51.0.1", "sqlalchemy==2.1.11"]
+AWS_PYTHON = ["aws-advanced-python-wrapper==3.1.0", "mysql-connector-python==26.10.0"]
 # Names as Aurora's, by which AWS's drivers know a cluster. They are known, and nobody else can be reached, where these run.
 DOMAIN = "abc123.eu-west-1.rds.amazonaws.com"
 ALONE = "BOREALIS_POOLS_ALONE"

@@ -1,10 +1,13 @@
 """The connection pools of the checkout service."""
 
 import os
+from typing import TYPE_CHECKING
 
 from sqlalchemy import Engine, create_engine, event, make_url
-from sqlalchemy.engine import ExceptionContext
-from sqlalchemy.exc import DBAPIError
+
+if TYPE_CHECKING:
+    from sqlalchemy.engine import ExceptionContext
+    from sqlalchemy.exc import DBAPIError
 
 READ_ONLY_ERRORS = {1290, 1792, 1836}
 CONNECTION_ERRORS = {1053, 2003, 2006, 2013, *READ_ONLY_ERRORS}

@@ -7,9 +7,12 @@ import argparse
 import os
 import random
 import time
-from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 import pymysql
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 CONFLICT = 1213
 MAX_ATTEMPTS = 5

@@ -1,7 +1,11 @@
 """A forum with two bugs that its test does not notice. See docs/tutorials/finding-bugs.md."""
 
-from pymysql.cursors import Cursor
+from typing import TYPE_CHECKING
+
 from web import Body, serve
+
+if TYPE_CHECKING:
+    from pymysql.cursors import Cursor
 
 
 def post(sql: Cursor, user: str, body: Body) -> Body:

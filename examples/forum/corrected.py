@@ -1,7 +1,11 @@
 """The forum of buggy.py without its bugs."""
 
-from pymysql.cursors import Cursor
+from typing import TYPE_CHECKING
+
 from web import Body, serve
+
+if TYPE_CHECKING:
+    from pymysql.cursors import Cursor
 
 
 def post(sql: Cursor, user: str, body: Body) -> Body:

@@ -3,9 +3,10 @@
 import json
 import os
 from http.client import HTTPConnection
+from typing import Any
 
 
-def send(path, user, **body):
+def send(path: str, user: str, **body: object) -> Any:
     connection = HTTPConnection(os.environ["SERVER_URL"].removeprefix("http://"))
     connection.request("POST", path, json.dumps(body), {"Authorization": user})
     return json.load(connection.getresponse())

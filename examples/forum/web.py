@@ -13,7 +13,7 @@ Body = dict[str, Any]
 Route = Callable[[Cursor, str, Body], Body]
 
 
-def connect() -> "pymysql.Connection[Cursor]":
+def connect() -> pymysql.Connection[Cursor]:
     return pymysql.connect(
         host=os.environ["MYSQL_HOST"],
         port=int(os.environ["MYSQL_TCP_PORT"]),

@@ -2,14 +2,18 @@
 
 import json
 import queue
-from collections.abc import Sequence
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import TYPE_CHECKING
 
 import pymysql
-from correct import CorrectClient
-from naive import NaiveClient
 from orders import Order
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from correct import CorrectClient
+    from naive import NaiveClient
 
 PORT = 8000
 
@@ -24,7 +28,7 @@ def serve_api(clients: Sequence[CorrectClient | NaiveClient]) -> None:
             try:
                 body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 order = Order(self.path.removeprefix("/orders/"), int(body["product"]), int(body["quantity"]))
-            except (KeyError, TypeError, ValueError):
+            except KeyError, TypeError, ValueError:
                 self.send_error(HTTPStatus.BAD_REQUEST, "Send a product and a quantity as JSON")
                 return
             client = pool.get()

@@ -4,15 +4,16 @@ import contextlib
 import random
 import threading
 import time
-from collections.abc import Callable
-from typing import TypeVar
+from typing import TYPE_CHECKING
 
 import pymysql
-from connections import Cluster
 from progress import Progress, log
-from pymysql.cursors import Cursor
 
-Result = TypeVar("Result")
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from connections import Cluster
+    from pymysql.cursors import Cursor
 
 # A frozen writer never replies, and a writer that is cut off from storage can take 20 s to report an error. This
 # timeout is what detects both. Choose a value well above the time of your slowest statement.
@@ -81,7 +82,7 @@ class CorrectClient:
         self.preferred = self.address = preferred
         self.connection: pymysql.Connection | None = None
 
-    def run(self, transaction: Callable[[Cursor], Result]) -> Result:
+    def run[Result](self, transaction: Callable[[Cursor], Result]) -> Result:
         """Repeat the whole transaction until it commits. It must be idempotent, because a failed COMMIT may succeed."""
         deadline = time.monotonic() + RETRY_SECONDS
         backoff_seconds = 0.01
@@ -103,7 +104,7 @@ class CorrectClient:
             time.sleep(random.uniform(0, backoff_seconds))
             backoff_seconds = min(2 * backoff_seconds, 0.2)
 
-    def attempt(self, transaction: Callable[[Cursor], Result]) -> Result:
+    def attempt[Result](self, transaction: Callable[[Cursor], Result]) -> Result:
         address = self.health.choose(self.preferred, self.address)
         if address != self.address or not self.connection:
             self.disconnect()

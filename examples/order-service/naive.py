@@ -3,11 +3,15 @@
 It reconnects after an error, but it knows only one writer, has no read timeout and never retries a transaction.
 """
 
-from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 import pymysql
-from connections import Cluster
-from pymysql.cursors import Cursor
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from connections import Cluster
+    from pymysql.cursors import Cursor
 
 
 class NaiveClient:

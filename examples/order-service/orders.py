@@ -3,9 +3,12 @@
 import random
 import uuid
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 import pymysql
-from pymysql.cursors import Cursor
+
+if TYPE_CHECKING:
+    from pymysql.cursors import Cursor
 
 DUPLICATE_KEY = 1062
 # There are few products, so that writers often change the same row.

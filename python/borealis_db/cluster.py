@@ -7,11 +7,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from borealis_db.endpoints import BorealisError, Endpoints
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
 
 # The cluster lives until this program reads a line, or until its input closes with the death of pytest.
 KEEP_ALIVE = "import json, os, sys; print(json.dumps(dict(os.environ)), flush=True); sys.stdin.readline()"

@@ -7,10 +7,13 @@ import time
 import warnings
 from contextlib import closing
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from borealis_db.cluster import Cluster
 from borealis_db.dump import load_database
 from borealis_db.endpoints import BorealisError, Session, quote_name
+
+if TYPE_CHECKING:
+    from borealis_db.cluster import Cluster
 
 TEMPLATE = "borealis_template"
 SETTINGS = "lock_wait_timeout = 2"

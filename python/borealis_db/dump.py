@@ -1,9 +1,12 @@
 """Turns a database into statements that recreate everything that a template copies, under any name."""
 
-from collections.abc import Iterator
 from contextlib import closing
+from typing import TYPE_CHECKING
 
 from borealis_db.endpoints import BorealisError, Endpoint, Session, quote_name
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 # With these settings, every stored value reads back and loads unchanged.
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"

@@ -3,12 +3,13 @@
 pytest loads this package in every suite of the environment, so the driver is imported only when it is needed.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote, unquote, urlsplit
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     import pymysql
 
 
@@ -39,7 +40,7 @@ class Endpoint:
         login = f"{quote(self.user, safe='')}:{quote(self.password, safe='')}"
         return f"{scheme}://{login}@{self.host}:{self.port}/{self.database}"
 
-    def connect(self, **options: Any) -> "pymysql.Connection":
+    def connect(self, **options: Any) -> pymysql.Connection:
         """Opens a PyMySQL connection, which the caller closes."""
         import pymysql
 

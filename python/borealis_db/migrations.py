@@ -7,15 +7,19 @@ import fcntl
 import hashlib
 import json
 import os
-from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from borealis_db import dump
 from borealis_db.cluster import Cluster, run_command
 from borealis_db.endpoints import BorealisError, Endpoint, Session
-from borealis_db.settings import Settings
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from borealis_db.settings import Settings
 
 MAX_CACHED_DUMPS = 8
 # The playground records its init scripts here.
@@ -43,7 +47,7 @@ def migrated_dump(settings: Settings, migration: Migration | None, cluster: Clus
         fcntl.flock(lock, fcntl.LOCK_EX)
         try:
             statements: list[str] = json.loads(path.read_text())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             # An interrupted write leaves invalid JSON.
             statements = migrate(settings, migration, cluster)
             path.write_text(json.dumps(statements))

@@ -116,7 +116,7 @@ def end_rules(item: pytest.Item) -> list[str]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Ends the rules before any fixture's teardown can hit them."""
     __tracebackhide__ = True
     try:

@@ -1,13 +1,15 @@
 """The plugin's options, on the command line and in pytest's configuration file."""
 
-import argparse
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 import pytest
 
-from borealis_db.endpoints import Endpoints
+if TYPE_CHECKING:
+    import argparse
+
+    from borealis_db.endpoints import Endpoints
 
 MODES = ("single-master", "multi-master")
 
@@ -100,7 +102,7 @@ def parse_variable(line: str) -> tuple[str, str]:
     try:
         template.format(**dict.fromkeys(fields, ""))
         is_valid = bool(name and separator)
-    except (AttributeError, LookupError, ValueError):
+    except AttributeError, LookupError, ValueError:
         is_valid = False
     if not is_valid:
         placeholders = ", ".join(f"{{{field}}}" for field in fields)

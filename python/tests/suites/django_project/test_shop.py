@@ -1,8 +1,12 @@
+from typing import TYPE_CHECKING
+
 import pytest
-from borealis_db import Borealis
 from django.db import OperationalError, connection, transaction
 from django.test import TestCase, TransactionTestCase
 from shop.models import Product
+
+if TYPE_CHECKING:
+    from borealis_db import Borealis
 
 
 def names(alias: str = "default") -> list[str]:

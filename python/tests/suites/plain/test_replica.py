@@ -1,9 +1,12 @@
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 import application
-from borealis_db import Borealis
-from sqlalchemy import Engine
 from sqlalchemy.exc import OperationalError
+
+if TYPE_CHECKING:
+    from borealis_db import Borealis
+    from sqlalchemy import Engine
 
 
 def test_a_failover_keeps_the_rows_and_the_addresses(borealis: Borealis, reader: Engine) -> None:

@@ -1,9 +1,13 @@
 """Needs --borealis-stale-reader."""
 
+from typing import TYPE_CHECKING
+
 import application
 import pytest
-from borealis_db import Borealis
-from sqlalchemy import Engine
+
+if TYPE_CHECKING:
+    from borealis_db import Borealis
+    from sqlalchemy import Engine
 
 
 @pytest.mark.parametrize("fails_over", [True, False])
