@@ -41,6 +41,22 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
+      - uses: actions/setup-node@v6
+        with: {node-version: 26}
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.27", cache: false}
+      - uses: actions/setup-java@v5
+        with: {distribution: temurin, java-version: 25}
+      - name: Install Maven 3.10 and GCC 16, which no setup action offers
+        working-directory: ${{ runner.temp }}
+        run: |
+          mvn --quiet --batch-mode dependency:unpack -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=.
+          micromamba create --quiet --yes --prefix "$PWD/gcc" --channel conda-forge gcc_impl_linux-64=16
+          mkdir bin
+          ln -s "$PWD/gcc/bin/x86_64-conda-linux-gnu-gcc" bin/gcc
+          printf '%s\n' "$PWD/apache-maven-3.10.3/bin" "$PWD/bin" >>"$GITHUB_PATH"
       - uses: Swatinem/rust-cache@v2
         with: {shared-key: workspace}
       # Ubuntu's chromium package installs a snap, so the runner's Chrome takes its place.
@@ -61,6 +77,14 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
+      - uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
+      - uses: actions/setup-node@v6
+        with: {node-version: 26}
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.27", cache: false}
+      - uses: actions/setup-java@v5
+        with: {distribution: temurin, java-version: 25}
       - run: docker build --tag borealis:ci .
       - run: .ci/setup e2e && IMAGE=borealis:ci e2e/container.sh
       - name: Test the example on the real Python image
@@ -73,6 +97,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
+      - uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
       # The runner has Docker, kind, kubectl, Helm and the mysql client.
       - name: Build the image and start a cluster, as a new user does
         run: make kind BUILDER=container
