@@ -12,13 +12,13 @@ get_checkout() {
 import_python_image() { # NAME
   local python=$libraries/checkout/bin/python files=$work/python interpreter standard_library
   interpreter=$(readlink -f "$python")
-  standard_library=$("$python" -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')
+  standard_library=$(readlink -f "$("$python" -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')")
   mkdir -p "$files"/{bin,tmp}
   {
     echo "$interpreter"
     ldd "$interpreter" /bin/sh "$standard_library"/lib-dynload/*.so | grep -oP '\s\K/\S+'
     PATH=$PATH:/sbin ldconfig -p | grep -oP '=> \K.*/lib(gcc_s|pthread|dl|rt)\.so.*'
-  } | sort -u | xargs cp --dereference --parents --target-directory "$files"
+  } | xargs realpath --no-symlinks | sort -u | xargs cp --dereference --parents --target-directory "$files"
   tar -c --exclude=test --exclude='config-*' -C / "${standard_library#/}" | tar -x -C "$files"
   cp -R "$libraries"/checkout/lib/*/site-packages "$files/packages"
   cp /bin/sh "$files/bin"
