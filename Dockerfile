@@ -1,5 +1,5 @@
 # One image serves as a replacement for the MySQL image and, on Kubernetes, runs the operator and the nodes.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends python3 mariadb-client busybox-static zstd ca-certificates && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .

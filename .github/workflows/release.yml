@@ -42,7 +42,7 @@ jobs:
       - name: Build the packages against Debian 12's glibc
         run: |
           docker run --rm --volume "$PWD:/src" --workdir /src --env "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" \
-            rust:1.95-bookworm make packages
+            rust:1.100-bookworm make packages
           sudo mv target/packages/SHA256SUMS "target/packages/SHA256SUMS-$ARCHITECTURE"
       - uses: actions/upload-artifact@v4
         with: {name: "packages-${{ matrix.architecture }}", path: target/packages}

@@ -68,8 +68,11 @@ pub fn is_valid_name(name: &str) -> bool {
 
 /// Returns the time in a scheduled snapshot's name, or `None` for a manual snapshot.
 pub fn scheduled_at(name: &str) -> Option<Timestamp> {
-    let time =
-        DateTime::strptime(SCHEDULED_NAME_FORMAT, name).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    let time = DateTime::strptime(SCHEDULED_NAME_FORMAT, name)
+        .ok()?
+        .to_zoned_datetime(TimeZone::UTC)
+        .ok()?
+        .timestamp();
     (scheduled_name(time) == name).then_some(time)
 }
 

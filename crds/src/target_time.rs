@@ -21,7 +21,7 @@ impl FromStr for TargetTime {
     type Err = String;
     fn from_str(text: &str) -> Result<TargetTime, String> {
         let text = text.trim();
-        let utc = || text.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok();
+        let utc = || text.parse::<DateTime>().ok()?.to_zoned_datetime(TimeZone::UTC).ok();
         let time = text.parse().ok().or_else(|| utc().map(|time| time.timestamp()));
         time.map(TargetTime::At).or_else(|| parse_duration(text).map(TargetTime::Ago)).ok_or_else(|| {
             "must be a duration before now, such as 90s, 5m or 2h, or a UTC time, such as 2026-12-24T08:30:00Z or '2026-12-24 08:30:00'"

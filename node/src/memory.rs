@@ -7,10 +7,8 @@
 use std::ffi::c_long;
 use std::time::Duration;
 
-use libmimalloc_sys::{mi_collect, mi_option_set, mi_option_t};
+use libmimalloc_sys::{mi_collect, mi_option_purge_delay, mi_option_set};
 
-/// `mi_option_purge_delay` of mimalloc 3, which the bindings do not name.
-const PURGE_DELAY: mi_option_t = 15;
 /// A value for mimalloc's purge delay that is so long that other threads effectively never return memory to
 /// the operating system.
 const DISABLED_PURGE_DELAY_MS: c_long = 24 * 3_600_000;
@@ -28,7 +26,7 @@ pub(crate) fn start_purge_thread() {
     let interval = Duration::from_millis(milliseconds as u64).clamp(PURGE_INTERVAL_MIN, PURGE_INTERVAL_MAX);
     let thread = std::thread::Builder::new().name("memory".to_owned()).spawn(move || {
         // SAFETY: this only stores an integer option, which the allocator may read at any time.
-        unsafe { mi_option_set(PURGE_DELAY, DISABLED_PURGE_DELAY_MS) };
+        unsafe { mi_option_set(mi_option_purge_delay, DISABLED_PURGE_DELAY_MS) };
         loop {
             std::thread::park_timeout(interval);
             // SAFETY: `mi_collect` may be called from any thread at any time.
@@ -37,17 +35,4 @@ pub(crate) fn start_purge_thread() {
     });
     // If the thread cannot be spawned, the allocator keeps its default behaviour.
     drop(thread);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[allow(unsafe_code)]
-    fn purge_delay_constant_names_the_right_option() {
-        // SAFETY: this only reads an integer option.
-        let milliseconds = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
-        assert_eq!(milliseconds, 1_000, "another version of mimalloc has another list of options");
-    }
 }

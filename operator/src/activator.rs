@@ -139,7 +139,7 @@ struct HeldEndpoint {
 }
 
 async fn accept(listener: TcpListener, endpoint: HeldEndpoint, permits: Arc<Semaphore>, notify: impl Fn()) {
-    for turn in 0.. {
+    for turn in (0..=usize::MAX).cycle() {
         let client = match listener.accept().await {
             Ok((client, _)) => client,
             Err(error) => {

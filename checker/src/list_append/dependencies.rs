@@ -190,7 +190,7 @@ impl<'a> TransactionOrderGraph<'a> {
 
     /// Records the start of a read, which must see all commits acknowledged before it.
     fn record_read_start(&mut self, transaction: &Transaction, at: Micros, node: u32) {
-        let instance = Some(transaction.instance).filter(|_| !transaction.fresh);
+        let instance = (!transaction.fresh).then_some(transaction.instance);
         self.events.push(OperationBoundary { instance, at, ended: false, node });
     }
 

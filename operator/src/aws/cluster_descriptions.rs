@@ -7,7 +7,7 @@ use std::time::Instant;
 use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::{ANNOTATION_BACKTRACK_TO, ClusterName};
 use crds::status::{AuroraClusterStatus, BacktrackStage};
-use k8s_openapi::jiff::Timestamp;
+use jiff::Timestamp;
 use kube::ResourceExt;
 use node_api::MYSQL_PORT;
 use node_aws::platform::{DbCluster, DbInstance, ResourceState};

@@ -12,8 +12,8 @@ use crds::names::{
 };
 use crds::target_time::format_unix_ms;
 use crds::validate::{ValidatedCluster, validate_spec};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
-use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::wait::await_condition;

@@ -8,7 +8,7 @@ use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
 use crds::cluster::AuroraCluster;
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::snapshots::{is_valid_name, scheduled_at};
-use k8s_openapi::jiff::Timestamp;
+use jiff::Timestamp;
 use kube::ResourceExt;
 use node_aws::platform::{
     AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformError, PlatformResult, backtrack_window_spec,

@@ -60,7 +60,7 @@ impl S3HttpClient {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         let extra_cas = extra_cas.into_iter().flat_map(CertificateDer::pem_slice_iter);
         roots.add_parsable_certificates(extra_cas.filter_map(Result::ok));
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("the crypto provider supports the default TLS versions")

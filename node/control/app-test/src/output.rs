@@ -57,7 +57,11 @@ pub(crate) fn write_xml(path: &Path, document: &str) -> io::Result<()> {
 pub(crate) fn write_html(path: &Path, template: &str, values: &impl Serialize) -> io::Result<()> {
     let values: serde_json::Value =
         serde_json::from_str(&redact_json(&serde_json::to_string(values)?, redact))?;
-    let page = minijinja::Environment::new().render_named_str("report.html", template, values);
+    let page = minijinja::Environment::new().render_named_str(
+        "report.html",
+        template,
+        minijinja::value::Serde(values),
+    );
     std::fs::write(path, page.map_err(io::Error::other)?)
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn changed_window(call: &ApiCall<'_>, cluster: &DbCluster) -> Result<
     let stored = call.metadata.clusters.get(&cluster.name);
     let current: Option<u32> = stored.and_then(|stored| stored.attributes.get(WINDOW_FIELD)?.parse().ok());
     match (current.map_or(cluster.restorable_range.is_some(), |current| current > 0), seconds) {
-        (true, _) => Ok(Some(seconds).filter(|_| current != Some(seconds))),
+        (true, _) => Ok((current != Some(seconds)).then_some(seconds)),
         (false, 0) => Ok(None),
         (false, _) => Err(ApiError::invalid_value(format!(
             "Backtrack is not enabled for the DB cluster {}. It can be enabled only when a cluster is created or restored.",

@@ -126,10 +126,10 @@ pub enum PlaygroundError {
     #[error("the playground's background process failed ({how}). Last lines of its log:\n{log}")]
     BackgroundExited { how: String, log: String },
     #[error(
-        "{cluster} is not ready after {seconds} s and was left running: run {} or {} for details, or stop it with {}\n{missing}",
-        command_hint(data_dir, "status"),
-        command_hint(data_dir, "logs"),
-        command_hint(data_dir, "down --keep-data")
+        "{cluster} is not ready after {seconds} s and was left running: run {status} or {logs} for details, or stop it with {down}\n{missing}",
+        status = command_hint(data_dir, "status"),
+        logs = command_hint(data_dir, "logs"),
+        down = command_hint(data_dir, "down --keep-data")
     )]
     NotReady {
         cluster: String,

@@ -124,7 +124,7 @@ pub enum TxnOutcome {
 ///
 /// In single-master mode the vector has one position, which corresponds to Aurora's LSN.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct VersionVector(SmallVec<[(WriterSlot, StreamPosition); 2]>);
+pub struct VersionVector(SmallVec<(WriterSlot, StreamPosition), 2>);
 
 impl VersionVector {
     pub fn new() -> VersionVector {

@@ -78,7 +78,7 @@ struct LockWaiter {
 
 #[derive(Debug, Default)]
 struct KeyLock {
-    holders: SmallVec<[(LockOwner, LockMode); 1]>,
+    holders: SmallVec<(LockOwner, LockMode), 1>,
     queue: VecDeque<LockWaiter>,
 }
 

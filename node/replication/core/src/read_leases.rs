@@ -179,7 +179,7 @@ impl HeldReadLeases {
 struct LeaseHolderReports {
     by: NodeSet,
     /// Each lease holder, with the nodes that granted its leases.
-    leased: SmallVec<[(Incarnation, NodeSet); 4]>,
+    leased: SmallVec<(Incarnation, NodeSet), 4>,
 }
 
 impl LeaseHolderReports {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use node_locks::Mutex;
 use rustls::client::{Resumption, UnbufferedClientConnection, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{cipher_suite, default_provider, sign};
+use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, sign};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{

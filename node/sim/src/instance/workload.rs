@@ -344,8 +344,8 @@ pub(super) fn table_start_key() -> Key {
 }
 /// Decodes the elements of a list.
 pub(crate) fn decode_list(value: Option<&Bytes>) -> Vec<u32> {
-    let chunks = value.map_or(&[][..], |value| &value[..]).chunks_exact(4);
-    chunks.map(|chunk| u32::from_be_bytes(chunk.try_into().expect("four bytes"))).collect()
+    let (chunks, _) = value.map_or(&[][..], |value| &value[..]).as_chunks();
+    chunks.iter().copied().map(u32::from_be_bytes).collect()
 }
 /// Returns the list value with one element appended.
 pub(super) fn append_element(value: Option<&Bytes>, element: u32) -> Bytes {

@@ -34,7 +34,7 @@ use node_store_api::row_store::{ReadMode, RowStore};
 use node_tables::catalog_rows::table_version_stamp;
 use node_tables::column_conversion::{decimal_text, rounded_integer};
 use rusqlite::config::DbConfig;
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::{Assign, ToSql, ValueRef};
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags};
 
 use crate::explain::QueryPlanRow;
@@ -250,7 +250,7 @@ impl QueryEngine {
         let (own, beyond) = query.binds.split_at(query.binds.len().min(MAX_SQLITE_PARAMETERS));
         for (position, bind) in own.iter().enumerate().take(statement.parameter_count()) {
             statement
-                .raw_bind_parameter(position + 1, to_sqlite_value(values.resolve(bind)))
+                .raw_bind_parameter(position + 1, SqliteParameter(values.resolve(bind)))
                 .map_err(failed)?;
         }
         let _beyond = (!beyond.is_empty()).then(|| ExcessBindValuesGuard::begin(self, beyond, values));
@@ -500,19 +500,24 @@ pub(crate) fn with_current_engine<T>(body: impl FnOnce(&QueryEngine) -> T) -> Op
     unsafe { engine.as_ref() }.map(body)
 }
 
-fn to_sqlite_value(value: &Value) -> ToSqlOutput<'_> {
-    match value {
-        Value::Null => ToSqlOutput::Borrowed(ValueRef::Null),
-        Value::Int(v) => ToSqlOutput::Borrowed(ValueRef::Integer(*v)),
-        Value::UInt(v) => match i64::try_from(*v) {
-            Ok(v) => ToSqlOutput::Borrowed(ValueRef::Integer(v)),
-            // The value is too large for a SQLite integer, so pass it as text, which SQLite still compares
-            // numerically with numeric columns.
-            Err(_) => ToSqlOutput::Owned(rusqlite::types::Value::Text(v.to_string())),
-        },
-        Value::Double(v) => ToSqlOutput::Borrowed(ValueRef::Real(*v)),
-        Value::Text(v) => ToSqlOutput::Borrowed(ValueRef::Text(v.as_bytes())),
-        Value::Bytes(v) => ToSqlOutput::Borrowed(ValueRef::Blob(v)),
+/// A value as the parameter of a SQLite statement.
+struct SqliteParameter<'a>(&'a Value);
+
+impl ToSql for SqliteParameter<'_> {
+    fn to_sql(&self, parameter: Assign) -> rusqlite::Result<()> {
+        match self.0 {
+            Value::Null => ValueRef::Null.to_sql(parameter),
+            Value::Int(v) => v.to_sql(parameter),
+            Value::UInt(v) => match i64::try_from(*v) {
+                Ok(v) => v.to_sql(parameter),
+                // The value is too large for a SQLite integer, so pass it as text, which SQLite still compares
+                // numerically with numeric columns.
+                Err(_) => v.to_string().to_sql(parameter),
+            },
+            Value::Double(v) => v.to_sql(parameter),
+            Value::Text(v) => ValueRef::Text(v.as_bytes()).to_sql(parameter),
+            Value::Bytes(v) => ValueRef::Blob(v).to_sql(parameter),
+        }
     }
 }
 
@@ -580,7 +585,7 @@ pub(crate) fn evaluate_constant(sql: &str, binds: &[Value], context: &SessionCon
         .ok()?;
     let mut statement = connection.prepare(sql).ok()?;
     for (position, value) in binds.iter().enumerate() {
-        statement.raw_bind_parameter(position + 1, to_sqlite_value(value)).ok()?;
+        statement.raw_bind_parameter(position + 1, SqliteParameter(value)).ok()?;
     }
     let mut rows = statement.raw_query();
     let mut value = Value::Null;

@@ -67,7 +67,8 @@ pub(crate) fn interrupt<T>(
     statement: impl FnOnce() -> T,
 ) -> Option<T> {
     INTERRUPTION.set(Some((skipped, Box::new(interruption))));
-    Some(statement()).filter(|_| INTERRUPTION.take().is_none())
+    let result = statement();
+    INTERRUPTION.take().is_none().then_some(result)
 }
 
 /// An in-memory implementation of the row store.

@@ -1,7 +1,7 @@
 //! SQL functions for AES encryption and random bytes.
 
-use aes::cipher::generic_array::GenericArray;
-use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
+use aes::cipher::consts::U16;
+use aes::cipher::{BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256};
 use node_error_codes::ER_DATA_OUT_OF_RANGE;
 use node_sql_catalog::context::SessionContext;
@@ -67,22 +67,26 @@ impl AesCipher {
             _ => self.apply_to_blocks::<Aes256>(bytes, decrypts),
         }
     }
-    fn apply_to_blocks<C: BlockEncrypt + BlockDecrypt + KeyInit>(self, bytes: &mut [u8], decrypts: bool) {
-        let (cipher, mut iv) = (C::new(GenericArray::from_slice(&self.key)), self.iv);
-        for block in bytes.chunks_exact_mut(AES_BLOCK_BYTES) {
+    fn apply_to_blocks<C>(self, bytes: &mut [u8], decrypts: bool)
+    where
+        C: BlockCipherEncrypt<BlockSize = U16> + BlockCipherDecrypt + KeyInit,
+    {
+        let cipher = C::new_from_slice(&self.key).expect("the key's length selects the cipher");
+        let mut iv = self.iv;
+        for block in bytes.as_chunks_mut::<AES_BLOCK_BYTES>().0 {
             let mix = |block: &mut [u8]| {
                 block.iter_mut().zip(iv.iter().flatten()).for_each(|(byte, with)| *byte ^= with);
             };
-            let input: [u8; AES_BLOCK_BYTES] = (&*block).try_into().unwrap_or_default();
+            let input = *block;
             if decrypts {
-                cipher.decrypt_block(GenericArray::from_mut_slice(block));
+                cipher.decrypt_block(block.into());
                 mix(block);
             } else {
                 mix(block);
-                cipher.encrypt_block(GenericArray::from_mut_slice(block));
+                cipher.encrypt_block(block.into());
             }
             if let Some(iv) = &mut iv {
-                iv.copy_from_slice(if decrypts { &input } else { block });
+                *iv = if decrypts { input } else { *block };
             }
         }
     }

@@ -3,10 +3,10 @@
 //! The caller extracts the signature from the headers or the query string, looks up the secret key, and decides
 //! how old a signature may be. This crate signs nothing and reads no clock.
 
+use aws_lc_rs::{digest, hmac};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use ring::{digest, hmac};
 
 /// The name of the only supported signing algorithm.
 pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
@@ -81,7 +81,8 @@ impl<'a> Credential<'a> {
         if date.split('T').next() != Some(day) {
             return Err(SignatureError::Malformed);
         }
-        let time = DateTime::strptime("%Y%m%dT%H%M%SZ", date).and_then(|time| time.to_zoned(TimeZone::UTC));
+        let time =
+            DateTime::strptime("%Y%m%dT%H%M%SZ", date).and_then(|time| time.to_zoned_datetime(TimeZone::UTC));
         let signed_at = time.map_err(|_| SignatureError::Malformed)?.timestamp();
         Ok(Credential { key_id, service, signed_at, date, scope })
     }

@@ -97,7 +97,7 @@ impl MetadataLockMode {
 }
 
 /// Lock keys with their requested modes.
-type MetadataLockRequests = SmallVec<[(MetadataLockKey, MetadataLockMode); 2]>;
+type MetadataLockRequests = SmallVec<(MetadataLockKey, MetadataLockMode), 2>;
 
 /// The conditions that end a wait for a metadata lock, and the connection that the wait is reported for.
 #[derive(Clone)]
@@ -129,7 +129,7 @@ pub(crate) struct Reservations {
 #[derive(Default)]
 struct MetadataLockState {
     reservations: Reservations,
-    held: HashMap<MetadataLockKey, SmallVec<[(u64, MetadataLockMode); 2]>>,
+    held: HashMap<MetadataLockKey, SmallVec<(u64, MetadataLockMode), 2>>,
     waiting: HashMap<u64, MetadataLockWaiter>,
     /// Connections waiting for a schema change to finish, possibly one on another instance.
     ddl_waiters: Vec<u64>,
@@ -316,7 +316,7 @@ impl MetadataLockManager {
                 self.changed.notify_all();
                 return Err(error);
             }
-            let requested = MetadataLockRequests::from_slice(&all[taken..]);
+            let requested = MetadataLockRequests::from(&all[taken..]);
             state.waiting.insert(owner, MetadataLockWaiter { requested, connection, is_victim: false });
             let cycle = state.find_deadlock(owner);
             if !cycle.is_empty() {
@@ -393,7 +393,7 @@ impl Drop for DefinitionWaitGuard {
 pub struct MetadataLockSet {
     instance: Arc<CoordinationState>,
     owner: u64,
-    held: SmallVec<[(MetadataLockKey, MetadataLockMode); 4]>,
+    held: SmallVec<(MetadataLockKey, MetadataLockMode), 4>,
 }
 
 impl MetadataLockSet {
@@ -433,7 +433,7 @@ impl MetadataLockSet {
         session: &dyn LockingSession,
     ) -> SqlResult<()> {
         self.instance.table_locks.acquire(self.owner, all, &|| session.wait_limits())?;
-        self.held.extend_from_slice(all);
+        self.held.extend(all);
         Ok(())
     }
     /// Like [`MetadataLockSet::acquire_all`], with explicit limits for the wait.
@@ -443,7 +443,7 @@ impl MetadataLockSet {
         limits: &LockWaitLimits,
     ) -> SqlResult<()> {
         self.instance.table_locks.acquire(self.owner, all, &|| limits.clone())?;
-        self.held.extend_from_slice(all);
+        self.held.extend(all);
         Ok(())
     }
     /// Returns whether any lock set of this owner holds a lock that is incompatible with one of `locks`.
@@ -470,7 +470,7 @@ impl MetadataLockSet {
     }
     /// Releases this set's locks on one key.
     pub fn release_key(&mut self, key: MetadataLockKey) {
-        type MetadataLockList = SmallVec<[(MetadataLockKey, MetadataLockMode); 4]>;
+        type MetadataLockList = SmallVec<(MetadataLockKey, MetadataLockMode), 4>;
         let all = std::mem::take(&mut self.held);
         let (released, held): (MetadataLockList, MetadataLockList) =
             all.into_iter().partition(|(held, _)| *held == key);

@@ -58,13 +58,13 @@ pub fn rows(stamp: Stamp, floor: u64, header: TransactionHeader, events: &[u8]) 
 
 /// Every storage node and instance copies each byte, and the two images of an updated row are mostly equal.
 fn compress(events: &[u8]) -> Bytes {
-    lz4_flex::compress_prepend_size(events).into_boxed_slice().into()
+    lz4_flex::block::compress_prepend_size(events).into_boxed_slice().into()
 }
 
 /// Returns the events of a chunk or an inline body.
 pub fn decompress(stored: &[u8]) -> SqlResult<Vec<u8>> {
     let (size, block) = lz4_flex::block::uncompressed_size(stored).map_err(corrupt_row)?;
-    lz4_flex::decompress(block, size.min(CHUNK_BYTES)).map_err(corrupt_row)
+    lz4_flex::block::decompress(block, size.min(CHUNK_BYTES)).map_err(corrupt_row)
 }
 
 pub struct Entry {

@@ -69,7 +69,11 @@ pub(crate) fn snapshots_to_create(desired: &ValidatedCluster, observed: &Observe
 
 fn due_snapshot_changes(desired: &ValidatedCluster, observed: &ObservedCluster) -> DueSnapshots {
     let names = archived_snapshots(observed).unwrap_or_default().iter().map(|one| one.name.as_str());
-    desired.snapshots.as_ref().map(|schedule| schedule.due(names, observed.now)).unwrap_or_default()
+    // k8s-openapi has its own version of jiff.
+    let Ok(now) = jiff::Timestamp::from_nanosecond(observed.now.as_nanosecond()) else {
+        return DueSnapshots::default();
+    };
+    desired.snapshots.as_ref().map(|schedule| schedule.due(names, now)).unwrap_or_default()
 }
 
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {

@@ -2,10 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::{SignedDuration, Timestamp};
-use ring::digest::{SHA256, digest};
 
 use super::*;
 use crate::mock_server::{MockRequest, MockResponse, MockServer};

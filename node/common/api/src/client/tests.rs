@@ -208,7 +208,7 @@ async fn watch_limits_each_line_but_not_the_stream() {
 fn tls_identity() -> (TlsAcceptor, TlsVerifyConfig) {
     let identity = rcgen::generate_simple_self_signed(["instance.shop".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

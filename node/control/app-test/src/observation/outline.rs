@@ -21,7 +21,7 @@ pub(crate) fn outline(kind: ColumnKind, value: &str, run_start: Timestamp) -> St
 
 /// All past times count as zero, because a fixed one falls further behind with every run.
 fn hours_ahead(value: &str, run_start: Timestamp) -> Option<i64> {
-    let time = value.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    let time = value.parse::<DateTime>().ok()?.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp();
     Some(((time.as_second() - run_start.as_second() + BOUNDARY_SECONDS) / 3_600).max(0))
 }
 

@@ -177,7 +177,7 @@ fn rules_of<'a>(call: &'a ApiCall<'_>, group: &str) -> Vec<&'a Rule> {
 pub(super) fn render_permissions(call: &ApiCall<'_>, group: &str) -> Xml {
     let element = |name: &str| name[..1].to_ascii_lowercase() + &name[1..];
     let render = |((protocol, ports), rules): ((&str, (i32, i32)), Vec<&Rule>)| {
-        let ports = Some(ports).filter(|_| protocol != ALL_PROTOCOLS);
+        let ports = (protocol != ALL_PROTOCOLS).then_some(ports);
         let xml = Xml::default()
             .text_element("ipProtocol", protocol)
             .optional_element("fromPort", ports.map(|ports| ports.0))

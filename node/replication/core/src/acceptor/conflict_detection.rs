@@ -82,7 +82,7 @@ impl KeyAccess {
 /// Index of the keys that undecided transactions write or check.
 #[derive(Default)]
 pub(super) struct KeyAccessIndex {
-    keys: KeyMap<SmallVec<[(SharedTxn, KeyAccess); 2]>>,
+    keys: KeyMap<SmallVec<(SharedTxn, KeyAccess), 2>>,
     /// Large transactions. They are not indexed by key; lookups search their sorted key lists.
     large: Vec<SharedTxn>,
     /// Small transactions that seal (both write and read-check) at least one key.
@@ -127,7 +127,7 @@ impl KeyAccessIndex {
     /// Returns the other undecided transactions that conflict with `txn`, or only with its writes if
     /// `writes_only` is set. It is also a conflict if one transaction seals (writes and read-checks) a key on
     /// which the other has a read check.
-    pub(super) fn find_conflicts(&self, txn: &Txn, writes_only: bool) -> SmallVec<[TxnId; 2]> {
+    pub(super) fn find_conflicts(&self, txn: &Txn, writes_only: bool) -> SmallVec<TxnId, 2> {
         let mut found = SmallVec::new();
         let mut any_common_key = |own_claim: KeyAccess, held: &[(SharedTxn, KeyAccess)]| {
             let others = held.iter().filter(|(other, other_claim)| {

@@ -237,7 +237,7 @@ fn drop_versions_before(row: &mut RowVersions, oldest: &VersionVector) {
 }
 
 /// Removes the versions that no open or future snapshot can see.
-pub(super) fn prune_versions(versions: &mut SmallVec<[RowVersion; 1]>, horizon: &ActiveSnapshots) {
+pub(super) fn prune_versions(versions: &mut SmallVec<RowVersion, 1>, horizon: &ActiveSnapshots) {
     if versions.len() < 2 {
         return;
     }

@@ -141,7 +141,7 @@ mod tests {
         ) {
             let mut kept = GapLocks::default();
             for &(start, length, endless) in &ranges {
-                kept.add((&key(start), Some(&key(start + length)).filter(|_| !endless)));
+                kept.add((&key(start), (!endless).then_some(&key(start + length))));
             }
             for n in 0..60 {
                 let within = |&(start, length, endless): &(u16, u16, bool)| n >= start && (endless || n < start + length);

@@ -448,7 +448,7 @@ impl<T: Wire> Wire for Vec<T> {
 }
 
 /// Encoded like a `Vec`.
-impl<T: Wire> Wire for smallvec::SmallVec<[T; 1]> {
+impl<T: Wire> Wire for smallvec::SmallVec<T, 1> {
     fn put(&self, out: &mut WireWriter<'_>) {
         put_uint(out, self.len() as u64);
         self.iter().for_each(|item| item.put(out));

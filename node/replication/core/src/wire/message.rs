@@ -222,7 +222,7 @@ wire_struct!(RowVersion { ver, value });
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowVersions {
     pub key: Key,
-    pub versions: smallvec::SmallVec<[RowVersion; 1]>,
+    pub versions: smallvec::SmallVec<RowVersion, 1>,
 }
 wire_struct!(RowVersions { key, versions });
 

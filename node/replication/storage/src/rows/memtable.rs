@@ -31,7 +31,7 @@ const WRITES_PER_LOCK: usize = 4096;
 const ROW_OVERHEAD_BYTES: usize = 224;
 
 /// Consecutive versions of one key, newest first.
-pub(super) type VersionChain = SmallVec<[RowVersion; 1]>;
+pub(super) type VersionChain = SmallVec<RowVersion, 1>;
 
 /// The rows and transaction records of one memtable, either the active one or the one being flushed.
 #[derive(Default)]
@@ -280,7 +280,7 @@ impl Memtable {
         if inner.copying || !known.covers(&inner.stored) {
             return None;
         }
-        let writer_slots: SmallVec<[WriterSlot; 8]> =
+        let writer_slots: SmallVec<WriterSlot, 8> =
             inner.applied.iter().map(|(writer_slot, _)| writer_slot).collect();
         let after = |writer_slot: &WriterSlot| {
             let StreamPosition { epoch, seq } = known.get(*writer_slot);
@@ -327,7 +327,7 @@ impl Memtable {
         let (start, end) = (MemtableKey::new(start.clone()), end.cloned().map(MemtableKey::new));
         let bounds = (Bound::Included(&start), end.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
         // One cursor per memtable, newest first, each with its next row.
-        let mut tables: SmallVec<[_; 2]> = inner
+        let mut tables: SmallVec<_, 2> = inner
             .tables()
             .map(|table| {
                 let mut rows = table.rows.range::<MemtableKey, _>(bounds);

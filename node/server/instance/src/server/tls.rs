@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use node_storage::certificates::{CertificateError, Certificates, NodeRole, Reloadable, load_certified_key};
 use rustls::ServerConfig;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -71,7 +71,7 @@ pub(super) fn server_config(config: &InstanceConfig) -> Result<Arc<ServerConfig>
         None => ClientFacingCertificate::SelfSigned(generate_self_signed(&config.name)?),
     };
     let resolver = CertificateResolver { to_clients, to_replicas: config.certificates.clone() };
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(TlsError::Unusable)?
         .with_no_client_auth()
@@ -83,6 +83,6 @@ fn generate_self_signed(name: &str) -> Result<Arc<CertifiedKey>, TlsError> {
     let generated = rcgen::generate_simple_self_signed([name.to_owned(), "localhost".to_owned()]);
     let generated = generated.map_err(TlsError::SelfSigned)?;
     let key = PrivatePkcs8KeyDer::from(generated.signing_key.serialize_der()).into();
-    let key = ring::sign::any_supported_type(&key).map_err(TlsError::Unusable)?;
+    let key = aws_lc_rs::sign::any_supported_type(&key).map_err(TlsError::Unusable)?;
     Ok(Arc::new(CertifiedKey::new(vec![generated.cert.der().clone()], key)))
 }

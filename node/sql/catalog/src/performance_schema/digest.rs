@@ -7,12 +7,12 @@
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
+use aws_lc_rs::digest::SHA256;
 use node_sql_lexer::{Lexeme, LexemeKind, Lexer};
 use node_sql_parser::lexer::dialect;
 use node_sql_types::keywords::{FUNCTION_TOKENS, keywords};
 use node_sql_types::literals::upper_hex;
 use node_sql_types::sql_mode::SqlMode;
-use ring::digest::SHA256;
 
 /// Maximum length of the digest text (`max_digest_length`).
 const MAX_DIGEST_TEXT_BYTES: usize = 1024;
@@ -203,7 +203,7 @@ pub fn digest(sql: &str, mode: SqlMode) -> Digest {
         text.truncate(text.floor_char_boundary(MAX_DIGEST_TEXT_BYTES));
         text.push_str(" ...");
     }
-    let hash = upper_hex(ring::digest::digest(&SHA256, text.as_bytes()).as_ref()).to_lowercase().into();
+    let hash = upper_hex(aws_lc_rs::digest::digest(&SHA256, text.as_bytes()).as_ref()).to_lowercase().into();
     Digest { text, hash }
 }
 

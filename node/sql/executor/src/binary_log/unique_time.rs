@@ -19,7 +19,7 @@ fn claim(micros: u64, connection: u64) -> bool {
     let (slot, quotient) = (&OWNERS[(micros % SLOTS as u64) as usize], micros / SLOTS as u64);
     let own = quotient << CONNECTION_BITS | (connection % (1 << CONNECTION_BITS));
     let previous =
-        slot.fetch_update(Relaxed, Relaxed, |owner| (owner >> CONNECTION_BITS != quotient).then_some(own));
+        slot.try_update(Relaxed, Relaxed, |owner| (owner >> CONNECTION_BITS != quotient).then_some(own));
     previous.is_ok() || previous == Err(own)
 }
 

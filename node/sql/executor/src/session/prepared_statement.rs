@@ -34,7 +34,7 @@ impl PreparedStatement {
         let counters = &context.instance.counters.prepared_statements;
         counters.prepares.fetch_add(1, Ordering::Relaxed);
         let one_more = |open| (open < limit).then_some(open + 1);
-        if counters.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
+        if counters.open.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
             let text =
                 format!("Can't create more than max_prepared_stmt_count statements (current value: {limit})");
             return Err(SqlError::new(ER_MAX_PREPARED_STMT_COUNT_REACHED, text));

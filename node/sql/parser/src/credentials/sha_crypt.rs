@@ -1,7 +1,7 @@
 //! The password hash of `caching_sha2_password`: SHA-crypt with SHA-256. The format is `$A$005$` (thousands
 //! of rounds, in hexadecimal), followed by 20 characters of salt and 43 of digest.
 
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 
 const SALT_LEN: usize = 20;
@@ -50,7 +50,7 @@ impl SaltedHash {
 
 fn sha_crypt(password: &[u8], salt: &[u8], rounds: usize) -> String {
     let digest = |parts: &[&[u8]]| -> [u8; 32] {
-        // Unlike sha2, ring is also fast in a development build.
+        // Unlike sha2, AWS-LC is also fast in a development build.
         let mut hasher = Context::new(&SHA256);
         parts.iter().for_each(|part| hasher.update(part));
         let mut hash = [0; 32];

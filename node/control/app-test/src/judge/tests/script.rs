@@ -189,7 +189,7 @@ impl<'a> Interpreter<'a> {
                 self.exits.resize(2, Exit::Success);
                 self.steps_of_first_operation.get_or_insert(self.trace.steps.len());
                 self.operation = 1 - self.operation;
-                self.session.connection = [b'a', b'b'][self.operation].into();
+                self.session.connection = b"ab"[self.operation].into();
             }
             [b'=', ..] => {
                 let response = Response::new(word[1..].parse().unwrap(), &Default::default(), b"");

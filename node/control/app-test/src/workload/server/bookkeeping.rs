@@ -38,7 +38,7 @@ fn is_current_time(value: &str, period: &RangeInclusive<Timestamp>, knows_only_u
     let local = local
         .ok()
         .filter(|_| value.len() > "2027-01-01".len())
-        .and_then(|time| time.to_zoned(TimeZone::UTC).ok());
+        .and_then(|time| time.to_zoned_datetime(TimeZone::UTC).ok());
     value.parse().is_ok_and(is_unix_time)
         || local.map(|time| time.timestamp().as_second() - start).is_some_and(|offset| {
             let zone = if knows_only_utc { 0 } else { ZONE_SECONDS[1] };

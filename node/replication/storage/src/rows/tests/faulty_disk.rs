@@ -7,7 +7,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
-use std::ffi::{OsString, c_int};
+use std::ffi::{OsString, c_int, c_void};
 use std::fs::{self, File};
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -190,10 +190,10 @@ fn to_return_value(result: Result<usize, Errno>) -> isize {
 // SAFETY: These functions have the signatures and the contracts of the ones that they replace. rustix makes its system
 // calls without the C library.
 #[unsafe(no_mangle)]
-unsafe extern "C" fn write(descriptor: c_int, bytes: *const u8, length: usize) -> isize {
+unsafe extern "C" fn write(descriptor: c_int, bytes: *const c_void, length: usize) -> isize {
     // SAFETY: The caller passes an open descriptor and `length` readable bytes.
     let (file, bytes) =
-        unsafe { (BorrowedFd::borrow_raw(descriptor), std::slice::from_raw_parts(bytes, length)) };
+        unsafe { (BorrowedFd::borrow_raw(descriptor), std::slice::from_raw_parts(bytes.cast(), length)) };
     to_return_value(
         intercept(descriptor, false).unwrap_or(Ok(())).and_then(|()| rustix::io::write(file, bytes)),
     )
