@@ -7,9 +7,9 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import org.junit.jupiter.api.Test;
-import org.testcontainers.containers.MySQLContainer;
 import org.testcontainers.junit.jupiter.Container;
 import org.testcontainers.junit.jupiter.Testcontainers;
+import org.testcontainers.mysql.MySQLContainer;
 import org.testcontainers.utility.DockerImageName;
 
 /** Tests as people write them for mysql:8.0 with Testcontainers; only the image's name is another one. */
@@ -21,7 +21,7 @@ class MysqlTest {
   );
 
   @Container
-  private final MySQLContainer<?> mysql = new MySQLContainer<>(IMAGE)
+  private final MySQLContainer mysql = new MySQLContainer(IMAGE)
     .withDatabaseName("shop")
     .withCommand("--max_connections=321")
     .withInitScript("schema.sql");
