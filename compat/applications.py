@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
 KEYCLOAK, GHOST, DIRECTUS = "26.5.6", "5.99.1", "11.1.2"
-# These releases of Ghost and Directus do not support a current Node.js.
-APPLICATION_NODE = "20"
+# These releases of Ghost and Directus do not support a current Node.js. Directus's node-gyp needs distutils.
+OLD_RUNTIMES = ("nodejs=20", "python=3.11")
 PROGRAMS = Path(__file__).parent / "programs"
 MAVEN = ("mvn", "-q", "-B")
 NPM = ("npm", "install", "--no-audit", "--no-fund")
@@ -49,7 +49,7 @@ def installed_applications(tools: Tools, selection: Sequence[str]) -> None:
         once(place / "wordpress", lambda: wordpress_files(place))
     if "Ghost" in selection or "Directus" in selection:
         create = ("micromamba", "create", "--yes", "--prefix", place / "node", "--channel", "conda-forge")
-        once(place / "node", lambda: run(*create, f"nodejs={APPLICATION_NODE}"))
+        once(place / "node", lambda: run(*create, *OLD_RUNTIMES))
     if "Ghost" in selection:
         once(place / "ghost", lambda: ghost_files(place))
     if "Directus" in selection:
@@ -94,7 +94,14 @@ def wordpress_files(place: Path) -> None:
 
 def node_environment(place: Path) -> dict[str, str]:
     """Selects the Node.js of Ghost and Directus, and its headers for native modules."""
-    return {**os.environ, "PATH": f"{place}/node/bin:{os.environ['PATH']}", "npm_config_nodedir": f"{place}/node"}
+    return {
+        **os.environ,
+        "PATH": f"{place}/node/bin:{os.environ['PATH']}",
+        "npm_config_nodedir": f"{place}/node",
+        # conda-forge's libuv is separate from Node.js, and current compilers no longer include <cstdint> indirectly.
+        "CXXFLAGS": f"-I{place}/node/include -include cstdint",
+        "LDFLAGS": f"-L{place}/node/lib",
+    }
 
 
 def ghost_files(place: Path) -> None:
