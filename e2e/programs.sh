@@ -19,8 +19,8 @@ if [ ! -x "$place/borealis-node" ]; then
   # Today's build settings let the release reuse the dependencies that are already compiled.
   sed -i '/^\[profile\./,$d' "$place/source/Cargo.toml"
   sed -n '/^\[profile\./,$p' "$root/Cargo.toml" >>"$place/source/Cargo.toml"
-  cp -R "$root/.cargo" "$place/source"
-  [ ! -d "$built" ] || cp -a "$built"/{.fingerprint,build,deps} "$place/target/debug"
+  cp -R "$root"/{.cargo,rust-toolchain.toml} "$place/source"
+  [ ! -d "$built" ] || cp -a "$built/build" "$place/target/debug"
   (cd "$place/source" && CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=$place/target \
     cargo build --quiet --workspace --bin borealis-node --bin borealis-operator)
   mv "$place"/target/debug/borealis-{operator,node} "$place/"

@@ -458,9 +458,12 @@ pub(crate) fn server_on(port: u16) -> OptsBuilder {
         .write_timeout(Some(Duration::from_secs(20)))
 }
 
-/// Returns a command for the `borealis-node` binary, which cargo builds one directory above tests and
-/// examples.
+/// Returns a command for the `borealis-node` binary. Cargo gives its path to tests, and builds it one directory
+/// above examples.
 pub(crate) fn borealis_node() -> Command {
+    if let Some(path) = option_env!("CARGO_BIN_EXE_borealis-node") {
+        return Command::new(path);
+    }
     let this = std::env::current_exe().expect("the system knows it");
     let built = this.ancestors().nth(2).expect("cargo has built it into a folder of its own");
     Command::new(built.join("borealis-node"))

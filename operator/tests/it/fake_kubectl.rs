@@ -4,7 +4,6 @@ use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -60,7 +59,7 @@ impl FakeKubectl {
     pub(crate) fn plugin(&self, arguments: &str) -> Command {
         let path =
             format!("{}:{}", self.directory.path().display(), std::env::var("PATH").unwrap_or_default());
-        let mut command = Command::new(operator_binary());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_borealis-operator"));
         command.arg0("kubectl-aurora").args(arguments.split(' ')).env("PATH", path);
         command.current_dir(self.directory.path());
         command
@@ -73,10 +72,4 @@ impl FakeKubectl {
         assert_eq!(output.status.code(), Some(1), "{arguments}: {stderr}");
         stderr
     }
-}
-
-/// Returns the path of `borealis-operator`, which Cargo builds into the parent of the test binary's directory.
-fn operator_binary() -> PathBuf {
-    let test_binary = std::env::current_exe().expect("the test binary has a path");
-    test_binary.ancestors().nth(2).expect("the test binary is in `deps`").join("borealis-operator")
 }
