@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
+use node_fault_rules::trace::{TRACE_VERSION, TraceCommand, TraceRequest};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -186,7 +187,9 @@ fn running_cluster_needs_its_consent_and_the_privilege() {
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     assert!(refusal("admin").contains("has not opted in"));
-    let attach = r#"ALTER SYSTEM TRACE '{"version":2,"token":1,"request":{"Poll":{"acknowledged":0,"wait":{"secs":0,"nanos":0}}}}'"#;
+    let request = TraceRequest::Poll { acknowledged: 0, wait: Duration::ZERO };
+    let command = serde_json::to_string(&TraceCommand { version: TRACE_VERSION, token: 1, request });
+    let attach = format!("ALTER SYSTEM TRACE '{}'", command.expect("it is JSON"));
     assert!(
         running
             .admin()

@@ -90,7 +90,7 @@ pub(crate) struct Links<'a> {
     events: Receiver<(usize, LinkEvent)>,
     sessions: Vec<Option<Conn>>,
     attached: BTreeSet<usize>,
-    /// The records that have arrived and that nobody has taken yet.
+    /// The records that have arrived and are not read yet.
     unread: VecDeque<(usize, TraceRecord)>,
     /// The sequence number of each instance's last record. A record can arrive on both connections.
     sequences: Vec<u64>,

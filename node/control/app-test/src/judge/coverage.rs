@@ -63,7 +63,7 @@ pub(crate) struct Tally {
     faults: Option<bool>,
     /// The same for its races.
     races: Option<bool>,
-    /// Whether an earlier test stands in for some of them.
+    /// Whether an earlier test replaces some of them.
     pub(crate) relies_on_history: bool,
 }
 
