@@ -180,14 +180,16 @@ case ${groups[*]} in build | versions)
 esac
 
 # --- images -----------------------------------------------------------------------------------------------
-# make_image OUT NAME PROGRAM...: an image with the programs and the libraries that they are linked with.
+# make_image OUT NAME PROGRAM...: an image with the programs and Debian's libraries for them.
 make_image() {
   local out=$1 name=$2 program files=() library
   shift 2
   for program; do
     strip -o "$work/$(basename "$program")" "$program" 2>/dev/null || cp "$program" "$work/"
     files+=("$work/$(basename "$program"):/bin/$(basename "$program")")
-    while read -r library; do files+=("$library:$library"); done < <(ldd "$program" | grep -o '/[^ ]*')
+    while read -r library; do
+      files+=("$library:$library")
+    done < <(LD_LIBRARY_PATH=/lib/$(uname -m)-linux-gnu ldd "$program" | grep -o '/[^ ]*')
   done
   mapfile -t files < <(printf '%s\n' "${files[@]}" | sort -u)
   python3 "$root/packages/mkimage.py" "$out" "$name" "/bin/$(basename "$1")" "${files[@]}"

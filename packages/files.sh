@@ -16,7 +16,8 @@ root=$(readlink -f "$root")
 # Whoever runs it may write there; a volume takes that over from the folder.
 chmod 1777 "$root"/{var/lib/mysql,data,tmp,run}
 
-# program FILE [NAME]: with its libraries.
+# program FILE [NAME]: with Debian's libraries. The host may prefer others, such as those of a newer GCC, in a directory
+# that the image's loader does not search.
 program() {
   local library
   install -m 755 "$(readlink -f "$1")" "$root/usr/bin/${2:-$(basename "$1")}"
@@ -25,7 +26,7 @@ program() {
   while read -r library; do
     [ -e "$root$library" ] || install -D -m 755 "$(readlink -f "$library")" "$root$library"
     from_host+=("$(readlink -f "$library")")
-  done < <(ldd "$1" 2>/dev/null | grep -o '/[^ ]*')
+  done < <(LD_LIBRARY_PATH=/lib/$(uname -m)-linux-gnu ldd "$1" 2>/dev/null | grep -o '/[^ ]*')
 }
 for file; do
   case $(basename "$file") in
