@@ -7,7 +7,7 @@ import time
 import warnings
 from contextlib import closing
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from borealis_db.dump import load_database
 from borealis_db.endpoints import BorealisError, Session, quote_name
@@ -21,6 +21,7 @@ CLIENTS = "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_
 BUSY_CLIENTS = f"{CLIENTS} AND command <> 'Sleep'"
 CLIENTS_IN_TRANSACTION = f"{CLIENTS} AND id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)"
 UNKNOWN_DATABASE, UNKNOWN_THREAD, NOT_A_COPY, LOCK_WAIT_TIMEOUT, UNKNOWN_ROUTINE = 1049, 1094, 1105, 1205, 1305
+READ_ONLY = 1290
 STATEMENT_TIMEOUT_SECONDS = 2
 RECOVERY_TIMEOUT_SECONDS = 60
 POLL_INTERVAL_SECONDS = 0.005
@@ -94,13 +95,11 @@ class WorkerDatabase:
         self._is_reader_held = is_held
 
     def add_rule(self, rule: str) -> None:
-        self._find_roles()
-        self._writers[0].query(f"ALTER SYSTEM SIMULATE {rule}")
+        self._query_writer(f"ALTER SYSTEM SIMULATE {rule}")
 
     def end_rules(self) -> list[str]:
         """Returns the rules that never fired."""
-        self._find_roles()
-        return [rule for rule, hits, *_ in self._writers[0].query("ALTER SYSTEM END SIMULATION") if hits == "0"]
+        return [rule for rule, hits, *_ in self._query_writer("ALTER SYSTEM END SIMULATION") if hits == "0"]
 
     def fail_over(self) -> None:
         self._find_roles()
@@ -111,6 +110,21 @@ class WorkerDatabase:
     def _require_replica(self, purpose: str) -> None:
         if not self._replicas:
             raise BorealisError(f"{purpose} needs a single-master cluster with at least two instances")
+
+    def _query_writer(self, statement: str) -> list[tuple[Any, ...]]:
+        """A writer that has stepped down refuses writes before it reports its new role and closes its connections."""
+        deadline = time.monotonic() + RECOVERY_TIMEOUT_SECONDS
+        self._find_roles()
+        while True:
+            writer = self._writers[0]
+            try:
+                return writer.query(statement)
+            except BorealisError as error:
+                self._find_roles()
+                has_stepped_down = error.code == READ_ONLY or writer not in self._writers
+                if not has_stepped_down or time.monotonic() > deadline:
+                    raise
+            time.sleep(POLL_INTERVAL_SECONDS)
 
     def _copy_template(self) -> None:
         self._writers[0].query(f"DROP DATABASE IF EXISTS {self.name}")
