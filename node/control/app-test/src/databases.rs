@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use node_error_codes::ER_BAD_DB_ERROR;
 use node_locks::Mutex;
 use node_setup::sql::{SqlError, execute, quote_name};
 use node_sql_types::schema::TableName;
@@ -232,7 +233,14 @@ impl<'a> Databases<'a> {
     }
 
     pub(crate) fn save(&self) -> Result<Arc<State>, TestError> {
-        self.copy(|index| quote_name(&self.names[index]))
+        self.copy(|index| quote_name(&self.names[index])).map_err(|error| match error {
+            TestError::Sql(error @ SqlError::Server { code: ER_BAD_DB_ERROR, .. }) => {
+                TestError::Untestable(format!(
+                    "the tests or the server have dropped a database, so its data cannot be saved: {error}"
+                ))
+            }
+            error => error,
+        })
     }
 
     /// Makes a new state from the database that `source` names for each position.

@@ -370,7 +370,7 @@ fn what_a_reset_cannot_cover_is_refused_or_reported() {
         test
     };
     let before = dump(&cluster);
-    assert_ends_with("drop", "nothing was exercised");
+    assert_ends_with("drop", "have dropped a database");
     assert_unchanged(&cluster, &before);
 
     let test = assert_ends_with("link", "shop is NOT restored: cannot query the cluster: error 3730");
