@@ -62,7 +62,8 @@ blocked_oversized_volumes() { # No driver expands these volumes, so enlarge_volu
   blocked_patch shop '{"storage":{"archiveSize":"50Gi"}}' || return 1
   wait_until 30 "the archive requests 50Gi" blocked_archive_request_is 50Gi && enlarge_volumes 50Gi || return 1
   wait_until 30 "the archive's StatefulSet has the new size" blocked_archive_template_is 50Gi || return 1
-  wait_until 30 "all volumes have grown" test_condition Resizing False && [ "$(pods_and_uids)" = "$before" ] || return 1
+  wait_until 30 "all volumes have grown" test_condition Resizing False || return 1
+  diff <(xargs -n 1 <<<"$before") <(pods_and_uids | xargs -n 1) || return 1
   refused_by_kubernetes 'archiveSize cannot be less' patch ac shop --type merge -p '{"spec":{"storage":{"archiveSize":"45Gi"}}}'
 }
 
