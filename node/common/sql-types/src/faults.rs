@@ -35,6 +35,53 @@ pub enum InjectedFault {
     EndStaleReads(String),
     /// ALTER SYSTEM TRACE, with a request of the `test` command.
     Trace(String),
+    /// A statement that isolates the tests of a database. An empty name stands for the session's default database.
+    Test {
+        step: TestStep,
+        database: String,
+    },
+}
+
+impl InjectedFault {
+    /// Returns the only database that the statement concerns, if there is one.
+    pub fn scope(&self) -> Option<&str> {
+        match self {
+            Self::Rule(rule) => rule.scope(),
+            Self::EndInDatabase(database)
+            | Self::StaleReads { database, .. }
+            | Self::EndStaleReads(database)
+            | Self::Test { database, .. } => Some(database),
+            Self::Crash | Self::Replicas(_) | Self::Disks(_) | Self::End | Self::Trace(_) => None,
+        }
+    }
+}
+
+/// The statements of `docs/rfcs/0034-test-isolation.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestStep {
+    SaveBaseline,
+    Begin,
+    End,
+    SyncReader,
+    HoldReader,
+    ReleaseReader,
+}
+
+impl TestStep {
+    pub const KEYWORDS: [(&str, Self); 6] = [
+        ("SAVE BASELINE", Self::SaveBaseline),
+        ("BEGIN TEST", Self::Begin),
+        ("END TEST", Self::End),
+        ("SYNC READER", Self::SyncReader),
+        ("HOLD READER", Self::HoldReader),
+        ("RELEASE READER", Self::ReleaseReader),
+    ];
+}
+
+impl fmt::Display for TestStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(keyword(&Self::KEYWORDS, self))
+    }
 }
 
 /// `SIMULATE … READ REPLICA FAILURE`.

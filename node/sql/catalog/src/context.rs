@@ -26,7 +26,7 @@ use node_sql_types::accounts::AccountName;
 use node_sql_types::error::{SignalConditionItems, SqlError, SqlResult, WarningLevel};
 use node_sql_types::faults::InjectedFault;
 use node_sql_types::types::Value;
-use node_store_api::row_store::RowStore;
+use node_store_api::row_store::{ReadFreshness, RowStore};
 
 use crate::accounts::administrator::Administrator;
 use crate::accounts::login_cache::PasswordDigestCache;
@@ -135,6 +135,17 @@ pub trait SessionHost: ClusterHost {
     fn connect_to_writer(&self, endpoint: &WriteForwardingEndpoint) -> SqlResult<Box<dyn WriteForwarder>>;
 }
 
+/// `@@borealis_reader`: which commits the clients of a replica see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReaderKind {
+    /// Those that the replica has applied.
+    Live,
+    /// All acknowledged ones.
+    Fresh,
+    /// Those before the current test.
+    Stale,
+}
+
 /// State shared by all sessions of an instance.
 pub struct InstanceState {
     /// The server process that hosts the sessions.
@@ -155,6 +166,9 @@ pub struct InstanceState {
     pub deadlock_log: Arc<DeadlockLog>,
     pub named_locks: NamedLocks,
     pub faults: InstanceFaults,
+    /// `@@borealis_temporary_cluster`: the data exists only for one run of a test suite.
+    pub is_temporary: bool,
+    pub reader: ReaderKind,
     /// Metadata locks, cluster locks and running schema changes.
     pub coordination: Arc<CoordinationState>,
     pub row_counts: RowCountCache,
@@ -186,6 +200,12 @@ impl InstanceState {
             deadlock_log: Arc::new(DeadlockLog::new(host.clone())),
             coordination: Arc::new(CoordinationState::new(host.clone())),
             host,
+            is_temporary: variables.get("borealis_temporary_cluster").is_ok_and(|on| on == Value::Int(1)),
+            reader: match variables.get("borealis_reader").ok().and_then(|kind| kind.display()).as_deref() {
+                Some("FRESH") => ReaderKind::Fresh,
+                Some("STALE") => ReaderKind::Stale,
+                _ => ReaderKind::Live,
+            },
             performance: PerformanceSchema::new(performance_schema_enabled),
             usage: AccountUsageTracker::default(),
             variables: Arc::new(variables),
@@ -207,6 +227,20 @@ impl InstanceState {
             log_readers: Mutex::default(),
             applier: Mutex::default(),
         }
+    }
+
+    pub fn is_replica(&self) -> bool {
+        self.store.get().is_some_and(|store| !store.is_writable())
+    }
+
+    /// Returns which commits a session's reads must see. `has_forwarded_write` is as `wrote` in
+    /// [`SessionVariables::required_read_freshness`].
+    pub fn read_freshness(&self, session: &SessionState, has_forwarded_write: bool) -> ReadFreshness {
+        // A stale reader reads old rows, but must know the current test.
+        if self.reader != ReaderKind::Live && session.is_users_client() && self.is_replica() {
+            return ReadFreshness::Global;
+        }
+        session.variables.required_read_freshness(has_forwarded_write)
     }
 
     /// Returns the binary log with the current settings and time.
@@ -417,6 +451,10 @@ pub struct StatementState {
 }
 
 impl SessionState {
+    /// Returns whether this is a connection of a user's program, and not one of Borealis.
+    pub fn is_users_client(&self) -> bool {
+        self.kind == SessionKind::Client && !self.is_management
+    }
     pub fn new(kind: SessionKind, connection_id: u64, account: Account, instance: &InstanceState) -> Self {
         SessionState {
             kind,

@@ -5,7 +5,12 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use crate::context::SessionContext;
+use node_fault_rules::rules::FaultRuleSet;
+use node_sql_types::error::SqlResult;
+use node_store_api::row_store::{ReadMode, TxnOptions};
+use node_tables::catalog_rows::{decode, fault_rules_key};
+
+use crate::context::{ReaderKind, SessionContext};
 
 struct StatusVariable {
     name: &'static str,
@@ -217,6 +222,11 @@ pub fn show_status(context: &SessionContext, session: bool) -> Vec<(String, Stri
             own.extend(compression.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
     }
+    if context.instance.reader == ReaderKind::Stale
+        && let Ok(is_used) = has_stale_read(context)
+    {
+        own.push(("Borealis_stale_reader_used".to_owned(), if is_used { "ON" } else { "OFF" }.to_owned()));
+    }
     let shown =
         STATUS_VARIABLES.iter().zip(&counters.all).filter(|(variable, _)| session || !variable.session_only);
     let mut all: Vec<(String, String)> = shown
@@ -233,6 +243,12 @@ pub fn show_status(context: &SessionContext, session: bool) -> Vec<(String, Stri
     // Append the variables that are specific to Borealis.
     all.append(&mut own);
     all
+}
+
+fn has_stale_read(context: &SessionContext) -> SqlResult<bool> {
+    let Some(store) = context.instance.store.get() else { return Ok(false) };
+    let row = store.begin(TxnOptions::default()).get(&fault_rules_key(), ReadMode::Snapshot)?;
+    Ok(row.as_deref().map(decode::<FaultRuleSet>).transpose()?.is_some_and(|rules| rules.has_stale_read))
 }
 
 fn to_row((name, value): (&str, &String)) -> (String, String) {

@@ -41,6 +41,7 @@ use stored_program_scope::ProgramVariableScope;
 
 /// Variables that affect query plans but are not part of the plan cache key.
 const PLAN_AFFECTING_VARIABLES: &[&str] = &[
+    "aurora_replica_read_consistency",
     "character_set_connection",
     "collation_connection",
     "collation_server",

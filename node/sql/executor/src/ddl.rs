@@ -57,7 +57,9 @@ use crate::session::store::SessionStore;
 
 pub(crate) use accounts::resolve_roles;
 pub(crate) use foreign_keys::renames_any_column;
-pub(crate) use templates::{KnownCopies, check_not_template_of_caller, rename_templates};
+pub(crate) use templates::{
+    KnownCopies, StoredDatabase, TestCopy, TestState, check_not_template_of_caller, rename_templates,
+};
 pub(crate) use upgrade::{TableSurvey, stored_name};
 
 /// Executes DDL statements against the catalog.
@@ -154,7 +156,7 @@ impl<'a> DdlExecutor<'a> {
                     let key = database_key(name);
                     let row =
                         txn.lock(&key, executor.wait)?.ok_or_else(|| SqlError::unknown_database(name))?;
-                    let mut changed: templates::StoredDatabase = decode(&row)?;
+                    let mut changed: StoredDatabase = decode(&row)?;
                     changed.definition.collation = *collation;
                     let format = changed.definition.format_version();
                     executor.require_format_support(format)?;

@@ -21,7 +21,9 @@ pub(crate) struct FaultRuleStore<'a> {
 /// Returns the stored rules, or none if they were copied from another volume.
 pub(crate) fn own_rules(stored: Option<FaultRuleSet>, instance: &InstanceState) -> SqlResult<FaultRuleSet> {
     let volume = instance.variables.get("server_uuid")?.text().into_owned();
-    Ok(stored.filter(|stored| stored.volume == volume).unwrap_or(FaultRuleSet { volume, rules: Vec::new() }))
+    Ok(stored
+        .filter(|stored| stored.volume == volume)
+        .unwrap_or(FaultRuleSet { volume, ..FaultRuleSet::default() }))
 }
 
 impl FaultRuleStore<'_> {

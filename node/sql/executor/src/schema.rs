@@ -4,6 +4,7 @@ mod builtin_routines;
 mod cached_objects;
 mod foreign_key_index;
 pub(crate) mod rds_configuration;
+mod stand_ins;
 mod table_cache;
 
 use std::collections::HashMap;
@@ -48,6 +49,7 @@ use crate::session::store::is_local_name;
 use crate::table_damage::TableDamage;
 use cached_objects::CachedCatalogObjects;
 use foreign_key_index::{ForeignKeyIndex, ReferencingForeignKeys, ReloadedTable, replace_child};
+use stand_ins::follows_tests;
 use table_cache::TableDefinitionCache;
 
 pub(crate) use builtin_routines::is_unsupported_procedure;
@@ -99,6 +101,7 @@ impl SchemaCache {
             account: self.instance.administrator.current().name.clone(),
             roles: Vec::new(),
             is_management: true,
+            follows_tests: false,
             cluster_row_locks: false,
         }
     }
@@ -109,7 +112,8 @@ impl SchemaCache {
             cache: self.clone(),
             has_used_stored_objects: AtomicBool::new(false),
             used_databases: None,
-            freshness: session.variables.required_read_freshness(false),
+            freshness: context.instance.read_freshness(&session, false),
+            follows_tests: follows_tests(&context.instance, &session),
             killed: session.kill.flag(),
             temporary_table_name: session.temporary_tables.clone(),
             local_store: session.local_store.clone(),
@@ -163,6 +167,8 @@ pub(crate) struct SchemaView {
     account: AccountName,
     roles: Vec<AccountName>,
     is_management: bool,
+    /// See [`follows_tests`].
+    follows_tests: bool,
     /// Whether lock listings include the transactions of other instances.
     cluster_row_locks: bool,
 }
@@ -477,6 +483,9 @@ impl Catalog for SchemaView {
             return Ok(Some(computed));
         }
         let found = self.stored_table(database, table)?;
+        if self.follows_tests && !is_local_name(table) && self.is_reader_held(database)? {
+            return self.stand_in(database, table, found);
+        }
         let is_here = |table: &TableDef| {
             let name = (table.database.clone(), table.name.clone());
             self.cache.instance.tables_being_filled.lock().contains(&name)

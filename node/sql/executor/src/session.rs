@@ -43,6 +43,9 @@ mod statement_lifecycle;
 mod statistics;
 pub(crate) mod store;
 mod temporary;
+mod test_isolation;
+mod test_leftovers;
+mod test_reader;
 mod time_limit;
 mod trace;
 pub(crate) mod transactions;
@@ -58,7 +61,7 @@ use node_locks::Mutex;
 use node_schema_change::SessionLocks;
 use node_sql_catalog::accounts::AccountPolicy;
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_catalog::context::{KillSignal, ReaderKind, SessionContext};
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, Statement};
@@ -215,6 +218,8 @@ pub struct Session {
 
     /// The session's `performance_schema` thread, if it is instrumented.
     thread: Option<Arc<InstrumentedThread>>,
+    /// What other sessions know about this one, if it has a client.
+    activity: Option<Arc<test_leftovers::ClientActivity>>,
     /// The client's account and its resource limits.
     limits: Option<(AccountName, AccountPolicy)>,
 }
@@ -333,6 +338,10 @@ impl Session {
     /// Sets the default database. Fails with 1049 if it does not exist.
     pub fn use_database(&mut self, name: &str) -> SqlResult<()> {
         let name = &fold_name(name.to_owned());
+        if self.context.instance.reader != ReaderKind::Live {
+            // The account may have just been granted this database.
+            self.catch_up()?;
+        }
         let found = self.schema_view().database(name)?;
         if !self.privileges()?.can_use_database(found.as_ref().map_or(name, |found| &found.name)) {
             return Err(SqlError::database_denied(
@@ -508,7 +517,7 @@ impl Session {
         TxnOptions {
             isolation,
             requested_isolation,
-            freshness: variables.required_read_freshness(self.has_forwarded_write),
+            freshness: self.context.instance.read_freshness(&session, self.has_forwarded_write),
             snapshot_isolation: variables.snapshot_isolation(),
             // A READ ONLY transaction may still write temporary tables.
             read_only: read_only && session.temporary_tables.is_empty(),

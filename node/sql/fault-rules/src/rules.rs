@@ -53,6 +53,9 @@ pub struct FaultRuleSet {
     /// `@@server_uuid`. A clone or a restored cluster has another one, and ignores the row.
     pub volume: String,
     pub rules: Vec<StoredRule>,
+    /// Whether a client has queried a table on a stale reader. It is stored so that it outlives that instance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_stale_read: bool,
 }
 
 impl FaultRuleSet {

@@ -59,6 +59,7 @@ pub use expression::functions::{CallSignature, builtin_functions, builtin_signat
 pub use expression::out_of_range::out_of_range_expression;
 pub use expression::type_rules::{TypeClass, type_class};
 pub use implicit_commit::is_committing_ddl;
+pub use privileges::can_inject_faults;
 pub use query::select::SORTED_ROWS_ALIAS;
 
 /// The catalog, session and instance state that translation depends on.

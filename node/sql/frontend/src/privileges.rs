@@ -23,6 +23,7 @@ use crate::binder::Binder;
 use crate::system_tables;
 
 pub(crate) use access_tracking::{AccessedObjects, ColumnSource, TableUsage};
+pub use variables::can_inject_faults;
 
 /// The account whose privileges a statement, or the query of a view, runs with.
 #[derive(Clone)]

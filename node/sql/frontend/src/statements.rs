@@ -195,6 +195,7 @@ impl Binder<'_> {
                 | Ddl::DropTrigger { database, .. }
                 | Ddl::DropEvent { name: TableName { database, .. }, .. },
             )
+            | Statement::InjectFault(InjectedFault::Test { database, .. })
             | Statement::Show(Show::CreateProgram { database, .. }) => {
                 self.fill_default_database(database)?
             }

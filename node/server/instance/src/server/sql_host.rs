@@ -152,7 +152,8 @@ impl SessionHost for InstanceSqlHost {
             InjectedFault::EndInDatabase(_)
             | InjectedFault::StaleReads { .. }
             | InjectedFault::EndStaleReads(_)
-            | InjectedFault::Trace(_) => Ok(()),
+            | InjectedFault::Trace(_)
+            | InjectedFault::Test { .. } => Ok(()),
         }
     }
     fn step_down(&self) {

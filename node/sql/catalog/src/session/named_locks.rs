@@ -139,6 +139,10 @@ impl SessionContext {
 }
 
 impl NamedLocks {
+    /// Returns whether a session holds a named lock, on this instance or across the cluster.
+    pub fn is_holder(&self, connection: u64, in_cluster: &SessionClusterLocks) -> bool {
+        in_cluster.has_named() || self.state.lock().holders.values().any(|(holder, _)| *holder == connection)
+    }
     /// Returns the holder and the waiters of each lock.
     pub(super) fn list(&self) -> Vec<ListedLock> {
         let state = self.state.lock();

@@ -35,6 +35,12 @@ impl SessionVariables {
         Ok((!values.is_empty()).then(|| self.swap_values(values)))
     }
 
+    /// Limits the waits for row locks and metadata locks. Pass the result to [`Self::restore_after_hints`].
+    pub fn limit_lock_waits(&mut self, seconds: i64) -> ReplacedVariables {
+        let limit = |name| (name, Some(Value::Int(self.get_int(name).min(seconds))));
+        self.swap_values(["lock_wait_timeout", "innodb_lock_wait_timeout"].map(limit).into())
+    }
+
     /// Restores the syntax modes and the collation with which a statement was prepared, if they have changed since.
     /// Pass the result to [`Self::restore_after_hints`].
     pub fn apply_prepared_syntax(

@@ -7,6 +7,7 @@ mod definitions;
 mod origins;
 mod renaming;
 mod rows;
+mod test_state;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use super::{DdlExecutor, drop_events};
 use definitions::DefinitionCopier;
 pub(crate) use origins::{StoredDatabase, check_not_template_of_caller};
 pub(crate) use renaming::rename_templates;
+pub(crate) use test_state::{TestCopy, TestState};
 
 /// The instance forgets all copies when it knows this many, because other instances may have dropped them.
 const KNOWN_COPIES_MAX: usize = 1024;

@@ -40,6 +40,7 @@ impl Session {
             }
             InjectedFault::EndStaleReads(database) => self.end_stale_reads(database).map(|()| false)?,
             InjectedFault::Trace(command) => self.execute_trace_command(command, sink).map(|()| false)?,
+            InjectedFault::Test { step, database } => self.execute_test_step(*step, database)?,
         };
         let host = &self.context.instance.host;
         if affects_other_instances || host.multi_master() && matches!(fault, InjectedFault::Rule(_)) {

@@ -6,6 +6,7 @@ use super::failed_ddl_cleanup::FailedDdlCleanup;
 use super::garbage_collector::GarbageCollector;
 use super::stale_reads::StaleViews;
 use super::statistics::StatisticsUpdater;
+use super::test_leftovers::ClientSessions;
 use super::{Session, SessionManager};
 use crate::binary_log::LogAgentState;
 
@@ -18,6 +19,7 @@ pub(super) struct BackgroundTasks {
     /// A message for each table that needs a user's repair.
     pub(super) table_warnings: Mutex<Vec<String>>,
     pub(super) stale_views: StaleViews,
+    pub(super) clients: ClientSessions,
     pub(super) log_agent: LogAgentState,
 }
 

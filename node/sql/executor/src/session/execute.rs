@@ -340,10 +340,7 @@ impl Session {
             let now = self.store.catalog_version();
             now == self.catalog_at_plan && now == self.transaction.catalog_at_begin
         };
-        if is_settled()
-            && self.context.session.lock().variables.required_read_freshness(self.has_forwarded_write)
-                == ReadFreshness::Local
-        {
+        if is_settled() && self.read_freshness() == ReadFreshness::Local {
             return Ok(());
         }
         // A statement that waits for a lock first takes its snapshot afterwards, so this check must not take it.
@@ -356,7 +353,7 @@ impl Session {
         let mut stored = query
             .tables
             .iter()
-            .filter(|used| used.table.id != 0 && used.table.temporary.is_none())
+            .filter(|used| used.table.id != 0 && used.table.temporary.is_none() && !used.table.is_stand_in)
             .peekable();
         if !defers_snapshot && stored.peek().is_some() {
             // The catalog version counts every change that an existing snapshot shows.

@@ -34,6 +34,8 @@ const READ_CONSISTENCY: &str = "aurora_replica_read_consistency";
 
 /// Starts the request that counts a match of a fault rule. The rule's ID follows, and the response is one byte.
 const COUNT_MATCH_PREFIX: &[u8] = b"count fault match ";
+/// The request that records the first read on a stale reader. Its response is one byte.
+const STALE_READ_REQUEST: &[u8] = b"record stale read";
 
 fn not_forwardable_error() -> SqlError {
     SqlError::unsupported("operation with write forwarding")
@@ -291,16 +293,24 @@ impl Session {
 
     /// Asks the writer to count a match on this replica, and returns whether the rule fires.
     pub(super) fn count_match_on_writer(&self, id: u64) -> SqlResult<bool> {
-        let (request, mut fires) = ([COUNT_MATCH_PREFIX, &id.to_be_bytes()].concat(), false);
+        self.ask_writer(&[COUNT_MATCH_PREFIX, &id.to_be_bytes()].concat())
+    }
+
+    pub(super) fn record_stale_read_on_writer(&self) -> SqlResult<()> {
+        self.ask_writer(STALE_READ_REQUEST).map(drop)
+    }
+
+    fn ask_writer(&self, request: &[u8]) -> SqlResult<bool> {
+        let mut answer = false;
         let sent = self.connect_to_writer(ReadFreshness::Local)?.send_request(
-            &request,
+            request,
             &self.interrupt.kill,
             &mut |response| {
-                fires = response == [1];
+                answer = response == [1];
                 Ok(())
             },
         );
-        sent.map(|()| fires).map_err(|error| SqlError::internal(format!("{error:?}")))
+        sent.map(|()| answer).map_err(|error| SqlError::internal(format!("{error:?}")))
     }
 
     fn connect_to_writer(&self, freshness: ReadFreshness) -> SqlResult<Box<dyn WriteForwarder>> {
@@ -462,9 +472,14 @@ impl ForwardedStatementHandler {
         opened: impl FnOnce(Arc<SessionInterrupt>),
         send: &mut dyn FnMut(&[u8]) -> SqlResult<()>,
     ) -> SqlResult<()> {
+        let rules = FaultRuleStore { store: &*self.sessions.store, instance: &self.sessions.instance };
         if let Some(id) = request.strip_prefix(COUNT_MATCH_PREFIX).and_then(|id| id.try_into().ok()) {
-            let rules = FaultRuleStore { store: &*self.sessions.store, instance: &self.sessions.instance };
             return send(&[rules.count_match(u64::from_be_bytes(id))?.into()]);
+        }
+        if request == STALE_READ_REQUEST {
+            return send(&[rules
+                .update(|rules, _| Ok(std::mem::replace(&mut rules.has_stale_read, true)))?
+                .into()]);
         }
         let (request, mut values) = decode_message::<ForwardRequest>(request)?;
         let session = match &mut self.session {

@@ -36,15 +36,19 @@ impl Session {
         Ok(plan)
     }
 
+    pub(super) fn read_freshness(&self) -> ReadFreshness {
+        self.context.instance.read_freshness(&self.context.session.lock(), self.has_forwarded_write)
+    }
+
     /// Waits for all acknowledged commits and returns true, if the session's consistency level promises them.
-    fn catch_up(&self) -> SqlResult<bool> {
+    pub(super) fn catch_up(&self) -> SqlResult<bool> {
         let session = self.context.session.lock();
         // During a test, a replica lags only in the scenario that asks for it, so that results are repeatable.
         let hides_lag = self.is_traced()
             && self.tracer().replica_lag().is_zero()
             && session.variables.get("borealis_replica_lag_milliseconds")?.text() == "0"
             && !self.store.is_writable();
-        if session.variables.required_read_freshness(self.has_forwarded_write) == ReadFreshness::Local
+        if self.context.instance.read_freshness(&session, self.has_forwarded_write) == ReadFreshness::Local
             && !hides_lag
         {
             return Ok(false);
@@ -68,6 +72,7 @@ fn reads_catalog_when_run(statement: &Statement) -> bool {
                 | InjectedFault::EndInDatabase(_)
                 | InjectedFault::StaleReads { .. }
                 | InjectedFault::EndStaleReads(_)
+                | InjectedFault::Test { .. }
         ),
         // The plan records the stored objects that these use.
         Statement::Query(_)

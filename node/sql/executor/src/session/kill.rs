@@ -12,7 +12,7 @@ use crate::schema::SchemaView;
 
 /// Returns whether a request may kill its connection. Another user's connection requires CONNECTION_ADMIN, and
 /// also SYSTEM_USER if that user has it.
-fn is_permitted(request: &KillRequest, instance: &InstanceState, view: &SchemaView) -> bool {
+pub(super) fn is_permitted(request: &KillRequest, instance: &InstanceState, view: &SchemaView) -> bool {
     let id = request.connection;
     let Some(process) = instance.host.processes().into_iter().find(|process| process.id == id) else {
         return true;
@@ -45,12 +45,15 @@ fn kill_locally(request: &KillRequest, instance: &InstanceState, view: &SchemaVi
 impl SessionManager {
     /// Executes a KILL statement that a session on another instance ran.
     pub fn execute_forwarded_kill(&self, request: &KillRequest) -> KillOutcome {
-        kill_locally(request, &self.instance, &self.schema.catalog_view_for_login())
+        match &request.test_database {
+            Some(database) => self.close_leftovers(request, database),
+            None => kill_locally(request, &self.instance, &self.schema.catalog_view_for_login()),
+        }
     }
 }
 
 impl Session {
-    fn kill_request(&self, connection: u64, closes_connection: bool) -> KillRequest {
+    pub(super) fn kill_request(&self, connection: u64, closes_connection: bool) -> KillRequest {
         let privileges = self.privileges().ok();
         let has = |any| privileges.as_ref().is_some_and(|privileges| privileges.global().intersects(any));
         KillRequest {
@@ -59,6 +62,7 @@ impl Session {
             user: self.context.session.lock().user.clone(),
             is_connection_admin: has(Privileges::SUPER.union(Privileges::CONNECTION_ADMIN)),
             is_system_user: has(Privileges::SYSTEM_USER),
+            test_database: None,
         }
     }
 

@@ -36,6 +36,19 @@ pub(super) struct StaleViews {
 }
 
 impl StaleViews {
+    /// Ends a database's view if `is_outdated` says so for its snapshot.
+    pub(super) fn remove_if(
+        &self,
+        database: &str,
+        is_outdated: impl FnOnce(&mut dyn StoreTxn) -> SqlResult<bool>,
+    ) -> SqlResult<()> {
+        let mut by_database = self.by_database.lock();
+        if by_database.get_mut(database).map_or(Ok(false), |view| is_outdated(&mut *view.txn))? {
+            by_database.remove(database);
+        }
+        Ok(())
+    }
+
     fn remove_ended(&self, is_writer: bool) {
         let now = Instant::now();
         self.by_database.lock().retain(|_, view| !is_writer && now < view.expires_at);

@@ -58,7 +58,11 @@ impl Session {
             session.profiles.add(&sql, begun.elapsed(), usize::try_from(most).unwrap_or(0));
         }
         self.purge_dropped_temporary_tables();
-        if !self.in_transaction() && self.slot.lock().txn.is_none() {
+        let in_transaction = self.in_transaction();
+        if let Some(activity) = &self.activity {
+            activity.set_holding(in_transaction || self.explicit_locks.has_table_locks());
+        }
+        if !in_transaction && self.slot.lock().txn.is_none() {
             // DDL that reads rows, such as DROP PARTITION, takes table locks outside the session's transaction.
             self.engine.release_metadata_locks();
         }
@@ -181,6 +185,7 @@ impl Session {
             return self.forward(sql, BindValues { forwarded_contexts: &kept, ..values }, sink);
         }
         self.load_fault_rules(sql, &plan)?;
+        self.follow_tests(&plan)?;
         self.stale_database = self.find_stale_database(&plan);
         self.note_written_ddl(&plan.translated, sql);
         let values = BindValues { parameters: &resolved.values, ..values };

@@ -35,6 +35,11 @@ pub(super) struct TransactionState {
 }
 
 impl TransactionState {
+    /// Call this when the row store's transaction ends before the session's.
+    pub(super) fn forget_savepoint_positions(&mut self) {
+        self.savepoints.iter_mut().for_each(|savepoint| savepoint.position = None);
+    }
+
     pub(super) fn end(&mut self) {
         (self.is_explicit, self.is_implicit) = (false, false);
         self.overrides = Characteristics::default();

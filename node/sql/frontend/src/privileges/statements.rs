@@ -16,7 +16,7 @@ use node_sql_types::accounts::{AccountName, Privileges};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::schema::TableName;
 
-use super::variables::{SET_GLOBAL, privileges_required_to_set};
+use super::variables::{SET_GLOBAL, can_inject_faults, privileges_required_to_set};
 use super::{Principal, canonical_table_name};
 use crate::binder::Binder;
 use crate::system_tables;
@@ -187,9 +187,17 @@ impl Binder<'_> {
                 | Transaction::Release(_),
             ) => Ok(()),
             Statement::Unsupported(feature) => Err(SqlError::unsupported(*feature)),
-            // Aurora's master user can inject faults too.
-            Statement::InjectFault(_) if principal()?.privileges.withheld().intersects(SET_GLOBAL) => Ok(()),
-            Statement::InjectFault(_) => principal()?.require_global(SET_GLOBAL),
+            Statement::InjectFault(fault) => {
+                let principal = principal()?;
+                let owns =
+                    |name| principal.privileges.on_database(name).contains(Privileges::valid_at_level('d'));
+                let is_temporary = self.ctx.session.variables.is_enabled("borealis_temporary_cluster");
+                if can_inject_faults(&principal.privileges) || is_temporary && fault.scope().is_some_and(owns)
+                {
+                    return Ok(());
+                }
+                principal.require_global(SET_GLOBAL)
+            }
             Statement::Flush { required_privileges: required_sets, .. } => {
                 required_sets.iter().try_for_each(|any| principal()?.require_global(*any))
             }

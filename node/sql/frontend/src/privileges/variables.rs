@@ -1,10 +1,16 @@
 //! The privileges that SET requires.
 
+use node_sql_catalog::accounts::EffectivePrivileges;
 use node_sql_parser::ast::VariableScope;
 use node_sql_types::accounts::Privileges;
 
 /// The privileges that allow SET GLOBAL; any one is enough.
 pub(super) const SET_GLOBAL: Privileges = Privileges::SUPER.union(Privileges::SYSTEM_VARIABLES_ADMIN);
+
+/// Returns whether an account may start any fault. Aurora's master user may too.
+pub fn can_inject_faults(privileges: &EffectivePrivileges) -> bool {
+    privileges.global().union(privileges.withheld()).intersects(SET_GLOBAL)
+}
 
 const VARIABLES_ADMIN: Privileges =
     Privileges::SYSTEM_VARIABLES_ADMIN.union(Privileges::SESSION_VARIABLES_ADMIN);

@@ -6,7 +6,7 @@ use node_error_codes::ER_UNKNOWN_ERROR;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::faults::{
     DEFAULT_LIFETIME, DiskFault, FaultAction, FaultEvent, FaultRule, FaultTiming, InjectedFault,
-    ReplicaFault, check_lifetime,
+    ReplicaFault, TestStep, check_lifetime,
 };
 
 use super::Parser;
@@ -41,6 +41,10 @@ impl Parser<'_> {
             return self
                 .parse_after_keyword("IN DATABASE", Self::parse_folded_identifier)
                 .map(InjectedFault::EndStaleReads);
+        }
+        if let Some((_, step)) = TestStep::KEYWORDS.into_iter().find(|(words, _)| self.skip_word(words)) {
+            let database = self.parse_if_keyword("IN DATABASE", Self::parse_folded_identifier)?;
+            return Ok(InjectedFault::Test { step, database: database.unwrap_or_default() });
         }
         if self.skip_word("TRACE") {
             return self.parse_identifier_or_string().map(InjectedFault::Trace);

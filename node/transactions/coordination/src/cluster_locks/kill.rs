@@ -35,6 +35,9 @@ pub struct KillRequest {
     pub is_connection_admin: bool,
     /// Whether the user has SYSTEM_USER.
     pub is_system_user: bool,
+    /// If set, the request closes the connections that a test has left busy in this database, instead of `connection`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test_database: Option<String>,
 }
 
 /// The result of a [`KillRequest`].
@@ -71,8 +74,31 @@ impl ClusterLocks {
         let Some(ParticipantRow { process: target, .. }) = participant else {
             return Ok(KillOutcome::UnknownConnection);
         };
+        self.send_kill(request, target, killed)
+    }
+
+    /// Sends a request to each of the other instances that has not failed.
+    pub fn broadcast_kill(
+        &self,
+        request: &KillRequest,
+        killed: &Arc<AtomicBool>,
+    ) -> SqlResult<Vec<KillOutcome>> {
+        let state = self.table_lock_state(killed)?;
+        let processes = state.participants.iter().map(|participant| participant.process);
+        processes
+            .filter(|target| *target != self.process && self.health(*target) < InstanceHealth::Failed)
+            .map(|target| self.send_kill(request.clone(), target, killed))
+            .collect()
+    }
+
+    fn send_kill(
+        &self,
+        request: KillRequest,
+        target: InstanceProcess,
+        killed: &Arc<AtomicBool>,
+    ) -> SqlResult<KillOutcome> {
         let (key, row) =
-            (kill_key(ordinal, runtime::random_u64()), KillRow { target, request, outcome: None });
+            (kill_key(target.ordinal, runtime::random_u64()), KillRow { target, request, outcome: None });
         self.update(killed, |txn| write_row(txn, key.clone(), &row))?;
         let outcome = self.wait_for_kill_outcome(&key, target, killed);
         self.update(&Arc::default(), |txn| Ok(txn.delete(key.clone())?))?;

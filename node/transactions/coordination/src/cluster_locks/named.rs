@@ -15,6 +15,10 @@ use super::queue::{LockQueue, LockRequest, is_deadlock_victim};
 use super::{ClusterLocks, InstanceHealth, POLL_INTERVAL, SessionClusterLocks, locks_lost};
 
 impl SessionClusterLocks {
+    pub fn has_named(&self) -> bool {
+        !self.named.lock().is_empty()
+    }
+
     /// Releases all named locks of the session, and returns the number of acquisitions released.
     pub fn release_all_named(&self) -> u64 {
         let named = std::mem::take(&mut *self.named.lock());

@@ -6,6 +6,7 @@ use node_tables::catalog_rows::{database_key, decode};
 use node_tables::definition::DatabaseDef;
 use serde::{Deserialize, Serialize};
 
+use super::TestState;
 use crate::interpreter::other_running_databases;
 use crate::schema::SchemaView;
 
@@ -17,10 +18,12 @@ pub(crate) struct StoredDatabase {
     /// The origins besides its own template: that one's origins, or those of a reset from another template.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     other_origins: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tests: Option<TestState>,
 }
 
 impl StoredDatabase {
-    pub(super) fn read(txn: &mut dyn StoreTxn, name: &str, mode: ReadMode) -> SqlResult<Option<Self>> {
+    pub(crate) fn read(txn: &mut dyn StoreTxn, name: &str, mode: ReadMode) -> SqlResult<Option<Self>> {
         txn.get(&database_key(name), mode)?.as_deref().map(decode).transpose()
     }
 
@@ -41,7 +44,7 @@ impl StoredDatabase {
             }
         };
         let definition = DatabaseDef { name: name.to_owned(), collation: own.collation, template };
-        Self { definition, other_origins }
+        Self { definition, other_origins, tests: current.and_then(|it| it.tests.clone()) }
     }
 }
 
