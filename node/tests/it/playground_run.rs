@@ -1,12 +1,14 @@
 //! `playground run`: what its program sees, its exit codes, and what remains after it.
 
+mod image_contract;
+mod isolation;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use mysql::prelude::Queryable;
 use mysql::{Conn, Opts, OptsBuilder};
 use tempfile::TempDir;
 
@@ -214,8 +216,8 @@ fn program_does_not_start_after_a_failure() {
         (&["--setup", "exit 3"], "the setup command failed (exit status: 3)"),
         (&["--port", &used_port], "already in use"),
         (&["--data-dir", "other"], "remove --data-dir"),
-        (&["--stale-reader", "--mode", "multi-master"], "--stale-reader needs a replica"),
-        (&["--stale-reader", "-f", "one.yaml"], "--stale-reader needs a replica"),
+        (&["--stale-reader", "--mode", "multi-master"], "a stale reader needs a replica"),
+        (&["--stale-reader", "-f", "one.yaml"], "a stale reader needs a replica"),
     ] {
         let (code, output, errors) = fixture.finish(options, &["echo", "started"]);
         assert!(
@@ -325,20 +327,4 @@ fn program_reads_from_the_terminal_and_survives_ctrl_c() {
     assert!(!rest.contains("interrupted"), "the program gets one signal");
     assert_eq!(running.child.wait().expect("it has started").code(), Some(5));
     fixture.assert_clean();
-}
-
-#[test]
-fn stale_reader_has_the_initial_data_and_no_later_write() {
-    let fixture = RunFixture::new(1);
-    let mut running = fixture.start(&["--stale-reader", "--init", "init.sql"], "true");
-    let (mut writer, mut reader) = (running.connect("DATABASE_URL"), running.connect("DATABASE_READER_URL"));
-    for statement in ["INSERT INTO t VALUES (2)", "CREATE DATABASE other", "CREATE TABLE other.t (n INT)"] {
-        run(&mut writer, statement);
-    }
-    // A session whose default database is stale reads all databases from the snapshot.
-    let has_applied_all = || reader.query_drop("USE other").and_then(|()| reader.query_drop(COUNT_ROWS)).ok();
-    poll(DEFAULT_TIMEOUT, has_applied_all).expect("other databases stay current");
-    run(&mut reader, "USE app");
-    assert_eq!([&mut writer, &mut reader].map(|session| query_value(session, COUNT_ROWS)), [2, 1]);
-    running.stop();
 }

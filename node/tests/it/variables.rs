@@ -234,6 +234,16 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         include_str!("replication.rs"),
         "variables_limit_the_size_of_events_and_allow_other_types",
     ),
+    (
+        &["borealis_reader"],
+        include_str!("playground_run/isolation.rs"),
+        "fresh_reader_sees_every_commit_and_can_be_held",
+    ),
+    (
+        &["borealis_temporary_cluster"],
+        include_str!("playground_run/isolation.rs"),
+        "owner_of_a_database_isolates_its_tests_and_no_others",
+    ),
     (&["innodb_buffer_pool_size"], include_str!("large_tables.rs"), "buffer_pool_size_limits_the_cache"),
     (
         &["innodb_rollback_on_timeout"],

@@ -87,6 +87,7 @@ fn forward_endpoints(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<Endpo
         database: login.database,
         writers: addresses,
         reader: None,
+        temporary: None,
     })
 }
 

@@ -13,6 +13,7 @@
 
 mod args;
 mod databases;
+mod environment;
 mod history;
 mod http;
 mod interruption;
@@ -36,6 +37,7 @@ pub use node_fault_rules::trace::OPT_IN_PARAMETER;
 use node_setup::sql::SqlError;
 
 pub use crate::args::{RunningClusterOptions, TestOptions};
+pub use crate::environment::{TemporaryEnvironment, VariableTemplate};
 pub use crate::interruption::Interruption;
 pub use crate::output::hide_secret;
 pub use crate::plan::faults::STALE_ENDPOINT_SECONDS;

@@ -10,7 +10,7 @@ use mysql::Conn;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use node_setup::sql::SqlError;
 
-use crate::{TestError, hide_secret};
+use crate::{TemporaryEnvironment, TestError, hide_secret};
 
 const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -80,6 +80,8 @@ pub struct Endpoints {
     /// The cluster endpoint, or every instance of a multi-master cluster. It is never empty.
     pub writers: Vec<Address>,
     pub reader: Option<Address>,
+    /// `None` for a running cluster.
+    pub temporary: Option<TemporaryEnvironment>,
 }
 
 impl Endpoints {
@@ -89,28 +91,6 @@ impl Endpoints {
         if ![&self.user, &self.database].contains(&&self.password) {
             hide_secret(&self.password);
         }
-    }
-
-    /// Tells a program to start with this writer. With `is_only_writer`, all its URLs lead there.
-    pub fn set_environment(&self, command: &mut Command, writer: usize, is_only_writer: bool) {
-        self.hide_password();
-        let Self { user, password, database, writers, reader } = self;
-        let encode = |text: &str| {
-            form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
-        };
-        let url =
-            |address: &Address| format!("mysql://{}:{}@{address}/{database}", encode(user), encode(password));
-        let nth = |offset| &writers[(writer + if is_only_writer { 0 } else { offset }) % writers.len()];
-        command.envs([
-            ("DATABASE_URL", url(nth(0))),
-            ("DATABASE_READER_URL", url(reader.as_ref().unwrap_or(nth(0)))),
-            ("DATABASE_WRITER_URLS", Vec::from_iter((0..writers.len()).map(nth).map(url)).join(",")),
-            ("MYSQL_HOST", nth(0).host.clone()),
-            ("MYSQL_TCP_PORT", nth(0).port.to_string()),
-            ("MYSQL_USER", user.clone()),
-            ("MYSQL_PWD", password.clone()),
-            ("MYSQL_DATABASE", database.clone()),
-        ]);
     }
 }
 

@@ -67,6 +67,7 @@ impl<'a> RunningCluster<'a> {
             database: first.get_db_name().unwrap_or_default().to_owned(),
             writers: urls.iter().map(address).collect(),
             reader: None,
+            temporary: None,
         })
     }
 

@@ -91,13 +91,16 @@ pub(crate) enum PlaygroundCommand {
     /// Run a program, such as a test suite, with a temporary cluster in memory.
     ///
     /// The program finds the cluster in $DATABASE_URL, $DATABASE_READER_URL, $DATABASE_WRITER_URLS, $MYSQL_HOST,
-    /// $MYSQL_TCP_PORT, $MYSQL_USER, $MYSQL_PWD and $MYSQL_DATABASE. Its playground commands act on that cluster. When it
-    /// exits, the cluster is deleted and the processes that it has left are killed.
+    /// $MYSQL_TCP_PORT, $MYSQL_UNIX_PORT, $MYSQL_USER, $MYSQL_PWD and $MYSQL_DATABASE. Its playground commands act on that
+    /// cluster. When it exits, the cluster is deleted and the processes that it has left are killed.
     ///
-    /// Exit codes: the program's, 128 plus the number of a signal, 125 if the cluster or its setup fails, 126 if the
-    /// program cannot be run, 127 if it is not found.
+    /// The variables of the mysql image, such as $MYSQL_ROOT_PASSWORD, create the accounts and the database. The file
+    /// borealis.toml in the current directory may hold the options.
+    ///
+    /// Exit codes: the program's, 128 plus the number of a signal, 125 if the cluster or its setup fails or nothing read
+    /// from a stale reader, 126 if the program cannot be run, 127 if it is not found.
     #[command(
-        after_help = "Examples:\n  borealis-node playground run -- pytest\n  borealis-node playground run --init schema.sql --mode multi-master -- go test ./...\n  borealis-node playground run --setup 'npm run migrate' --stale-reader -- npm test"
+        after_help = "Examples:\n  borealis-node playground run -- pytest\n  borealis-node playground run --init schema.sql --mode multi-master -- go test ./...\n  borealis-node playground run --setup 'npm run migrate' --reader stale -- npm test\n  MYSQL_ROOT_PASSWORD=secret MYSQL_DATABASE=shop borealis-node playground run --port 3306 -- mvn test"
     )]
     Run(Box<RunArgs>),
     /// Run a program through Aurora's failures and through races, and report what it does wrong.
@@ -403,6 +406,9 @@ pub(crate) struct UpArgs {
     /// Make the console read-only: no fault injection and no SQL.
     #[arg(long, help_heading = "Console options")]
     pub(crate) read_only: bool,
+    /// Path of a Unix socket that leads to the writer.
+    #[arg(long, hide = true, value_name = "PATH")]
+    pub(crate) socket: Option<PathBuf>,
     /// Return when the cluster is ready, and keep it running in the background until `down`.
     #[arg(long)]
     pub(crate) detach: bool,

@@ -11,9 +11,9 @@ mod health_check;
 mod help;
 mod option_files;
 mod options;
-mod scripts;
-mod settings;
-mod socket;
+pub(crate) mod scripts;
+pub(crate) mod settings;
+pub(crate) mod socket;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -45,13 +45,12 @@ use crate::process;
 use crate::startup::ReservedCluster;
 
 /// Internal account used by the console and by initialization.
-const INTERNAL_USER: &str = "rdsadmin";
+pub(crate) const INTERNAL_USER: &str = "rdsadmin";
 /// Grace period for the instances, and then again for the storage nodes, to shut down. `docker stop` waits
 /// ten seconds in total.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(4);
 /// A start that takes longer than this logs a warning.
 const SLOW_START_SECONDS: u64 = 30;
-const SYSTEM_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 const DEFAULT_PORT: u16 = 3306;
 const EXPECTED_MODE: &str = "single-master or multi-master";
 const EXPECTED_PORT: &str = "a port, such as 4566";
@@ -256,6 +255,7 @@ impl Configuration<'_> {
             console: Some(self.args.console).filter(|port| *port != 0),
             no_console: false,
             read_only: false,
+            socket: None,
             detach: false,
             cache_bytes: None,
             partitionable: false,
@@ -381,13 +381,10 @@ fn build_manifest(
     if let Some(after) = get("BOREALIS_AUTO_PAUSE")? {
         spec.auto_pause = (!after.eq_ignore_ascii_case("off")).then_some(crds::AutoPause { after });
     }
-    if let Some(name) = first.and_then(|first| first.database.as_ref()) {
-        // The manifest rejects some names. Such a database is created, but the console does not select it.
-        let plain = name.len() <= 64 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let is_system = SYSTEM_DATABASES.iter().any(|system| name.eq_ignore_ascii_case(system));
-        if path.is_none() && plain && !is_system {
-            spec.database.clone_from(name);
-        }
+    if let Some(name) =
+        first.and_then(ContainerInitSettings::database_for_manifest).filter(|_| path.is_none())
+    {
+        name.clone_into(&mut spec.database);
     }
     let overrides =
         options.parameters.clone().into_iter().map(|(name, value)| (name, IntOrString::Text(value)));

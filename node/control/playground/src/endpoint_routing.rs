@@ -5,7 +5,8 @@
 //!   writer with an older epoch gets no connections, even if it is the only one that responds.
 //! - When stale DNS is simulated, the cluster endpoint keeps routing to the previous writer, by name, until
 //!   the new writer reports that the delay has passed.
-//! - The reader endpoint routes to the least loaded ready replica, or to the writer if there is none.
+//! - The reader endpoint routes to the least loaded ready replica, or to the writer if there is none. A fresh or stale
+//!   reader never routes to the writer.
 //! - A custom endpoint routes to no frozen instance and no former writer. It routes to a writer that cannot commit only
 //!   if it has no other instance.
 
@@ -60,6 +61,8 @@ pub(crate) struct EndpointRoutes {
     pub(crate) holds_connections: bool,
     /// Whether the endpoints stay silent about a failed instance, as a dead host does.
     pub(crate) has_aurora_failures: bool,
+    /// Whether the reader is fresh or stale. The writer would accept its writes, and show it those of the test.
+    pub(crate) reader_needs_replica: bool,
     /// The count of connections, which all endpoints of the cluster share.
     pub(crate) clients: ClientConnections,
 }
@@ -67,7 +70,11 @@ pub(crate) struct EndpointRoutes {
 impl EndpointRoutes {
     /// Returns the instances among which the reader endpoint chooses.
     pub(crate) fn reader_targets(&self) -> &[RouteTarget] {
-        if self.replicas.is_empty() { self.writer.as_slice() } else { &self.replicas }
+        if self.replicas.is_empty() && !self.reader_needs_replica {
+            self.writer.as_slice()
+        } else {
+            &self.replicas
+        }
     }
 
     /// Returns the instances among which a custom endpoint of the manifest chooses.

@@ -36,6 +36,8 @@ use crate::listeners;
 
 /// How long a new connection waits for an instance to become available.
 const BACKEND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a fresh or stale reader waits for a replica. After a failover, the former writer may have to restart.
+const REPLICA_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait while an instance's queue of incoming client sockets is full.
 const HANDOFF_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -86,7 +88,9 @@ pub(crate) async fn handle_connection(
     let _counted = clients.register();
     // The supervisor limits how long a resume takes. An error means that the playground is shutting down.
     let _ = routes.wait_for(|now| !now.holds_connections).await;
-    let deadline = time::Instant::now() + BACKEND_WAIT_TIMEOUT;
+    let needs_replica = matches!(endpoint, EndpointKind::Reader(_)) && routes.borrow().reader_needs_replica;
+    let deadline =
+        time::Instant::now() + if needs_replica { REPLICA_WAIT_TIMEOUT } else { BACKEND_WAIT_TIMEOUT };
     let Some((target, backend, mut pipe)) = route_connection(&endpoint, &client, &mut routes, deadline).await
     else {
         if !routes.borrow().has_aurora_failures {
@@ -101,6 +105,12 @@ pub(crate) async fn handle_connection(
         EndpointKind::Cluster => tokio::select! {
             _ = ended => {}
             () = wait_for_new_writer(&backend, &mut routes) => {
+                let _ = client.shutdown(Shutdown::Both);
+            }
+        },
+        EndpointKind::Reader(_) if needs_replica => tokio::select! {
+            _ = ended => {}
+            _ = routes.wait_for(|now| now.writer.as_ref() == Some(&backend)) => {
                 let _ = client.shutdown(Shutdown::Both);
             }
         },

@@ -15,7 +15,7 @@ pub(crate) use self::args::TestArgs;
 use self::cluster::TemporaryClusters;
 use crate::ParameterValidator;
 use crate::commands::print_notice;
-use crate::temporary_cluster::{Fixture, Processes, is_data_dir_explicit};
+use crate::temporary_cluster::{Fixture, Processes, ProjectOptions, is_data_dir_explicit};
 
 pub(crate) fn run(
     args: &TestArgs,
@@ -36,14 +36,16 @@ pub(crate) fn run(
             test.allow_resets(&args.running);
             return test.run_on(&RunningCluster::from_urls(&args.urls)?);
         }
-        test.jobs = args.jobs()?;
-        let (fixture, processes) = (Fixture::read(&args.fixture, check)?, Processes::new()?);
-        fixture
-            .setup
-            .passwords
-            .values()
-            .chain([&fixture.password])
-            .for_each(|password| hide_secret(password));
+        let fixture = Fixture::read(ProjectOptions::read(&args.fixture)?, check)?;
+        test.jobs = args.jobs(&fixture.options)?;
+        if fixture.options.socket.is_some() && args.options.needs_binary_log() {
+            return Err(TestError::Untestable(
+                "a socket does not follow a blue/green switchover: remove --socket, or that scenario".into(),
+            ));
+        }
+        let processes = Processes::new()?;
+        let passwords = fixture.setup.passwords.values().chain([&fixture.password]);
+        passwords.for_each(|password| hide_secret(password));
         args.modes(fixture.mode()).into_iter().try_for_each(|mode| {
             print_notice(&format!("Starting a temporary {} cluster.", mode.argument()));
             let clusters = TemporaryClusters::prepare(test, args, &fixture, mode, &processes)?;

@@ -125,7 +125,7 @@ pub(crate) fn read(
     Ok((parse(&path, &text)?, ManifestOrigin { path, text: Some(text) }))
 }
 
-fn explain_encoding(error: std::io::Error) -> std::io::Error {
+pub(crate) fn explain_encoding(error: std::io::Error) -> std::io::Error {
     match error.kind() {
         std::io::ErrorKind::InvalidData => std::io::Error::other(
             "the text is not UTF-8: if the file is in UTF-16 or Latin-1, save it as UTF-8",

@@ -186,6 +186,7 @@ impl ClusterSetup {
         let log = self.layout.open_log(&node_process.name).map_err(io::Error::other)?;
         let has_endpoint = !self.endpoints.is_empty()
             || !self.custom_addresses.is_empty()
+            || self.args.socket.is_some()
             || node_process.client_address != node_process.address;
         let through_endpoints = has_endpoint && node_process.component == Component::Instance;
         let (handoff, handoff_receiver) = through_endpoints.then(HandoffReceiver::new).transpose()?.unzip();

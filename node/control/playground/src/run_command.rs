@@ -14,6 +14,7 @@
 mod args;
 mod directory;
 mod programs;
+mod reader;
 mod signals;
 
 use std::ffi::OsString;
@@ -23,21 +24,21 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-use crds::cluster::ClusterMode;
+use crds::cluster::{ClusterMode, IntOrString};
 use crds::manifest::AuroraClusterManifest;
-use node_api::Role;
+use crds::realism::simulated_replica_lag;
 use node_app_test::{Endpoints, TestError};
-use node_setup::sql::{SqlError, execute, quote_name};
+use node_setup::sql::SqlError;
 
 pub(crate) use self::args::RunArgs;
 use self::directory::RunDirectories;
 use self::programs::ProgramRunner;
-use crate::ports::loopback;
-use crate::status::StatusReport;
+use crate::commands::print_notice;
 use crate::temporary_cluster::{
-    ClusterLauncher, DATA_DIR_VARIABLE, Fixture, Processes, is_data_dir_explicit,
+    ClusterLauncher, DATA_DIR_VARIABLE, Fixture, Processes, ProjectOptions, READER_PARAMETER, ReaderKind,
+    is_data_dir_explicit,
 };
-use crate::{ParameterValidator, manifest, process, sql_setup};
+use crate::{ParameterValidator, error_chain, manifest, process};
 
 /// The instances of a cluster without a manifest: a writer and a replica, or two writers.
 const DEFAULT_INSTANCES: i32 = 2;
@@ -46,8 +47,14 @@ const DEFAULT_INSTANCES: i32 = 2;
 pub enum RunError {
     #[error("`run` uses a temporary cluster: remove --data-dir, or pass --temp-dir")]
     DataDir,
-    #[error("--stale-reader needs a replica, and {0}")]
-    NoReplica(&'static str),
+    #[error("a {0} reader needs a replica, and {1}")]
+    NoReplica(&'static str, &'static str),
+    #[error(
+        "nothing read from the stale reader, so this run has not tested any stale read. Point the program's replica to $DATABASE_READER_URL. A suite that rolls back each test may send its reads to the writer"
+    )]
+    UnusedReader,
+    #[error("cannot find out whether the program has read from the stale reader")]
+    UnknownReaderUse(#[source] SqlError),
     #[error(transparent)]
     Cluster(#[from] TestError),
     #[error("cannot prepare the instance {instance}")]
@@ -100,8 +107,11 @@ fn run_as_reaper(
     check: ParameterValidator,
 ) -> Result<i32, RunError> {
     // These steps may use the terminal, which a process can do only in the foreground group.
-    let fixture = Fixture::read(&args.fixture, check)?;
-    let manifest = run_manifest(args, &fixture)?;
+    let mut options = ProjectOptions::read(&args.fixture)?;
+    options.mode = args.mode.or(options.mode);
+    options.reader = args.stale_reader.then_some(ReaderKind::Stale).or(args.reader).or(options.reader);
+    let fixture = Fixture::read(options, check)?;
+    let manifest = run_manifest(&fixture)?;
     directories.remove_abandoned();
     let parent = directories.choose_parent(manifest.spec.storage.nodes);
 
@@ -110,6 +120,7 @@ fn run_as_reaper(
     let launcher = ClusterLauncher {
         fixture: &fixture,
         manifest,
+        has_socket: true,
         processes: &processes,
         interruption: runner.interruption(),
     };
@@ -125,18 +136,28 @@ fn exit_code(status: ExitStatus) -> i32 {
     status.code().unwrap_or_else(|| 128 + status.signal().expect("a process without a code had a signal"))
 }
 
-fn run_manifest(args: &RunArgs, fixture: &Fixture) -> Result<AuroraClusterManifest, RunError> {
-    let mut manifest = fixture.manifest(args.mode().unwrap_or(fixture.mode()));
+fn run_manifest(fixture: &Fixture) -> Result<AuroraClusterManifest, RunError> {
+    let mut manifest = fixture.manifest(fixture.mode());
     let spec = &mut manifest.spec;
-    if args.fixture.file.is_none() {
+    if fixture.options.file.is_none() {
         spec.instances = DEFAULT_INSTANCES;
     }
-    if args.stale_reader && spec.mode == ClusterMode::MultiMaster {
-        return Err(RunError::NoReplica("a multi-master cluster has none: use --mode single-master"));
-    }
-    if args.stale_reader && spec.instances < 2 {
-        return Err(RunError::NoReplica("the manifest has one instance: set spec.instances to 2"));
-    }
+    let obstacle = match spec.mode {
+        ClusterMode::MultiMaster => Some("a multi-master cluster has none: use --mode single-master"),
+        ClusterMode::SingleMaster => {
+            (spec.instances < 2).then_some("the manifest has one instance: set spec.instances to 2")
+        }
+    };
+    let reader = match (fixture.options.reader, obstacle) {
+        (Some(ReaderKind::Live), _) | (None, Some(_)) => ReaderKind::Live,
+        (Some(kind), Some(obstacle)) => return Err(RunError::NoReplica(kind.name(), obstacle)),
+        (Some(kind), None) => kind,
+        (None, None) if simulated_replica_lag(&fixture.source.cluster.parameters).is_zero() => {
+            ReaderKind::Fresh
+        }
+        (None, None) => ReaderKind::Live,
+    };
+    spec.parameters.insert(READER_PARAMETER.into(), IntOrString::Text(reader.name().into()));
     if spec.mode == ClusterMode::SingleMaster && spec.promotion_tiers.is_empty() {
         // With the best tier, the first instance need not wait for other candidates in the first election.
         spec.promotion_tiers.insert(fixture.source.cluster.name.instance(0), 0);
@@ -160,9 +181,10 @@ fn run_on_new_cluster(
         command.env(DATA_DIR_VARIABLE, cluster.layout.root());
         command
     };
-    launcher.apply_sql_setup(&status)?;
-    if let Some(script) = &args.fixture.setup {
-        let mut shell = command_for(&"sh".into(), launcher.endpoints(&status, None));
+    let options = &launcher.fixture.options;
+    launcher.apply_sql_setup(&cluster, &status)?;
+    if let Some(script) = &options.setup {
+        let mut shell = command_for(&"sh".into(), launcher.endpoints(&cluster, &status, None));
         // The standard input and output belong to the program.
         shell.args(["-c", script]).stdin(Stdio::null()).stdout(io::stderr().as_fd().try_clone_to_owned()?);
         let exit = runner.run(shell)?;
@@ -170,38 +192,25 @@ fn run_on_new_cluster(
             return Err(RunError::Setup(exit));
         }
     }
-    if launcher.fixture.setup.is_pending || args.fixture.setup.is_some() || args.stale_reader {
-        let (status, is_reader_stale) = (status.clone(), args.stale_reader);
-        launcher.interruption.interruptible(move || prepare_instances(&status, is_reader_stale))??;
+    let is_stale = options.reader == Some(ReaderKind::Stale);
+    if is_stale
+        || options.setup.is_some()
+        || launcher.fixture.setup.is_pending
+        || launcher.fixture.image.has_work()
+    {
+        let status = status.clone();
+        launcher.interruption.interruptible(move || reader::prepare_instances(&status, is_stale))??;
     }
-    let mut program = command_for(&args.command[0], launcher.endpoints(&status, args.fixture.user.as_ref()));
+    let mut program =
+        command_for(&args.command[0], launcher.endpoints(&cluster, &status, options.user.as_ref()));
     program.args(&args.command[1..]);
-    runner.run(program)
-}
-
-/// Waits until every instance has the initial data and accounts, and then makes the replicas stale if that is requested.
-fn prepare_instances(status: &StatusReport, is_reader_stale: bool) -> Result<(), RunError> {
-    for instance in &status.instances {
-        let prepare = || {
-            let mut session = sql_setup::connect(loopback(instance.port), &status.credentials)?;
-            // In both modes, a fresh read of the catalog waits for all acknowledged commits.
-            if instance.role == Role::Writer {
-                return execute(&mut session, "SHOW DATABASES");
-            }
-            execute(&mut session, "SET aurora_replica_read_consistency = 'GLOBAL'")?;
-            execute(&mut session, "SHOW DATABASES")?;
-            if is_reader_stale {
-                let database = quote_name(&status.credentials.database);
-                execute(&mut session, "SET aurora_replica_read_consistency = ''")?;
-                let rule =
-                    format!("ALTER SYSTEM SIMULATE STALE READS IN DATABASE {database} FOR INTERVAL 1 DAY");
-                execute(&mut session, &rule)?;
-            }
-            Ok(())
-        };
-        if instance.role == Role::Reader || status.mode == ClusterMode::MultiMaster {
-            prepare().map_err(|source| RunError::Instance { instance: instance.name.clone(), source })?;
+    let exit = runner.run(program)?;
+    if is_stale && runner.last_signal().is_none() {
+        match launcher.interruption.interruptible(move || reader::require_stale_read(&status))? {
+            Err(error) if exit.success() => return Err(error),
+            Err(error) => print_notice(&format!("Warning: {}.", error_chain(&error))),
+            Ok(()) => {}
         }
     }
-    Ok(())
+    Ok(exit)
 }

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use crds::tls::NodeTlsMode;
 use node_api::SettingsGeneration;
@@ -30,6 +31,7 @@ use crate::sql_setup::SqlSetup;
 use crate::startup_progress::StartupProgress;
 use crate::status::Credentials;
 use crate::supervisor::{self, ShutdownCause};
+use crate::temporary_cluster::{READER_PARAMETER, TEMPORARY_PARAMETER};
 use crate::web_console::ConsoleListener;
 
 /// Time that processes get to shut down gracefully before they are killed.
@@ -209,6 +211,11 @@ impl ReservedCluster {
             &identity.base_name,
         );
         public_manifest.metadata.name.clone_from(&identity.base_name);
+        // A snapshot outlives a temporary cluster, whose accounts have more rights.
+        public_manifest
+            .spec
+            .parameters
+            .retain(|name, _| ![TEMPORARY_PARAMETER, READER_PARAMETER].contains(&name.as_str()));
         let text = serde_json::to_string(&public_manifest).expect("plain data becomes JSON");
         layout.write_metadata(&PlaygroundMetadata {
             cluster: manifest.metadata.name,
@@ -288,6 +295,10 @@ impl PreparedCluster {
     /// Returns the options of `up` for the other clusters of the data directory.
     pub(crate) fn sibling_arguments(&self) -> Vec<String> {
         crate::blue_green::siblings::up_arguments(&self.setup.args, &self.setup.endpoints)
+    }
+
+    pub(crate) fn mode(&self) -> ClusterMode {
+        self.setup.cluster.mode
     }
 
     pub(crate) fn routes(&self) -> watch::Receiver<EndpointRoutes> {

@@ -3,29 +3,37 @@
 //! Invariant: dropping a [`ClusterDirectory`] ends the cluster's processes and deletes its data.
 
 mod fixture;
+mod image_settings;
+mod options;
 mod processes;
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::path::Path;
+use std::os::unix::fs::symlink;
+use std::os::unix::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use crds::manifest::AuroraClusterManifest;
 use node_api::Role;
-use node_app_test::{Address, Endpoints, Interruption, TestError};
+use node_app_test::{Address, Endpoints, Interruption, TemporaryEnvironment, TestError};
 use tempfile::TempDir;
 
-pub(crate) use self::fixture::{Fixture, FixtureArgs};
+pub(crate) use self::fixture::Fixture;
+pub(crate) use self::options::{FixtureArgs, ModeOption, ProjectOptions, ReaderKind};
 pub(crate) use self::processes::Processes;
 use crate::commands::send_request_within;
+use crate::container::socket::remove_stale;
 use crate::control::{ControlRequest, ControlResponse};
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, MYSQL_SOCKET};
 use crate::ports::loopback;
 use crate::process;
-use crate::status::StatusReport;
+use crate::status::{Credentials, StatusReport};
 
 pub(crate) const DATA_DIR_VARIABLE: &str = "BOREALIS_PLAYGROUND_DIR";
+pub(crate) const READER_PARAMETER: &str = "borealis_reader";
+pub(crate) const TEMPORARY_PARAMETER: &str = "borealis_temporary_cluster";
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const SUPERVISOR_LOG: &str = "playground";
 
@@ -43,7 +51,34 @@ pub(crate) struct ClusterDirectory<'a> {
     pub(crate) processes: &'a Processes,
     pub(crate) supervisor: u32,
     pub(crate) layout: DataDir,
+    socket: ClusterSocket,
     _dir: TempDir,
+}
+
+/// The path at which programs find the Unix socket. Dropping it removes the link of `--socket`.
+struct ClusterSocket {
+    path: PathBuf,
+    is_link: bool,
+}
+
+impl ClusterSocket {
+    fn new(own: &Path, requested: Option<&PathBuf>) -> Result<Self, TestError> {
+        let Some(path) = requested else { return Ok(Self { path: own.to_owned(), is_link: false }) };
+        // A running server keeps its socket, and the link then fails.
+        let link =
+            SocketAddr::from_pathname(own).and_then(|_| remove_stale(path)).and_then(|()| symlink(own, path));
+        link.map_err(TestError::file("create the socket", path))?;
+        Ok(Self { path: std::path::absolute(path)?, is_link: true })
+    }
+}
+
+impl Drop for ClusterSocket {
+    fn drop(&mut self) {
+        if self.is_link {
+            // The program may have removed it.
+            _ = fs::remove_file(&self.path);
+        }
+    }
 }
 
 impl Drop for ClusterDirectory<'_> {
@@ -56,6 +91,8 @@ impl Drop for ClusterDirectory<'_> {
 pub(crate) struct ClusterLauncher<'a> {
     pub(crate) fixture: &'a Fixture,
     pub(crate) manifest: AuroraClusterManifest,
+    /// Whether the clusters listen on a Unix socket. Its path is in the programs' environment in any case.
+    pub(crate) has_socket: bool,
     pub(crate) processes: &'a Processes,
     pub(crate) interruption: Interruption,
 }
@@ -75,11 +112,19 @@ impl<'a> ClusterLauncher<'a> {
         let (file, log) = (dir.path().join("manifest.json"), File::create(layout.log_file(SUPERVISOR_LOG))?);
         fs::write(&file, serde_json::to_vec(&self.manifest).expect("a manifest serializes to JSON"))?;
         let mut up = Command::new(process::current_binary()?);
-        up.args(["playground", "up", "--port", &self.fixture.port.to_string(), "--file"]).arg(file);
-        up.arg("--data-dir").arg(layout.root()).args(up_options);
+        let port = self.fixture.options.port.unwrap_or(0);
+        up.args(["playground", "up", "--port", &port.to_string(), "--file"]).arg(file);
+        up.args(["--user", self.fixture.image.administrator(), "--data-dir"])
+            .arg(layout.root())
+            .args(up_options);
+        let own_socket = layout.root().join(MYSQL_SOCKET);
+        let socket = ClusterSocket::new(&own_socket, self.fixture.options.socket.as_ref())?;
+        if self.has_socket && SocketAddr::from_pathname(&own_socket).is_ok() {
+            up.arg("--socket").arg(own_socket);
+        }
         let mut child = self.processes.start_cluster(|| process::spawn(up, None, log))?;
         let directory =
-            ClusterDirectory { processes: self.processes, supervisor: child.id(), layout, _dir: dir };
+            ClusterDirectory { processes: self.processes, supervisor: child.id(), layout, socket, _dir: dir };
         let status = self.wait_until_ready(&mut child, &directory.layout)?;
         Ok((directory, status))
     }
@@ -102,32 +147,55 @@ impl<'a> ClusterLauncher<'a> {
         })
     }
 
-    /// Creates the fixture's databases and users on a ready cluster, and runs its scripts.
-    pub(crate) fn apply_sql_setup(&self, status: &StatusReport) -> Result<(), TestError> {
-        if !self.fixture.setup.is_pending {
-            return Ok(());
-        }
+    /// Creates the fixture's databases and accounts on a ready cluster, and runs its scripts.
+    pub(crate) fn apply_sql_setup(
+        &self,
+        cluster: &ClusterDirectory<'_>,
+        status: &StatusReport,
+    ) -> Result<(), TestError> {
         let writer = status.instances.iter().find(|one| one.role == Role::Writer);
         let writer = loopback(writer.expect("a ready cluster has a writer").port);
         let (setup, spec) = (self.fixture.setup.clone(), self.fixture.source.cluster.setup.clone());
-        let login = status.credentials.clone();
-        let applied = self.interruption.interruptible(move || setup.apply(&spec, writer, &login))?;
-        applied.map(drop).map_err(TestError::platform)
+        let (image, layout) = (self.fixture.image.clone(), cluster.layout.clone());
+        let endpoints = self.endpoints(cluster, status, None);
+        let login = Credentials { database: endpoints.database.clone(), ..status.credentials.clone() };
+        self.interruption.interruptible(move || {
+            image.create_accounts(writer, &login)?;
+            if setup.is_pending {
+                setup.apply(&spec, writer, &login).map_err(TestError::platform)?;
+            }
+            image.run_scripts(writer, &login, &layout, &endpoints)
+        })?
     }
 
-    /// Returns how a program connects as this user of the manifest, or else as the administrator.
-    pub(crate) fn endpoints(&self, status: &StatusReport, user: Option<&String>) -> Endpoints {
-        let account = user.and_then(|user| self.fixture.setup.passwords.get_key_value(user));
-        let (user, password) = account.unwrap_or((&status.credentials.user, &status.credentials.password));
+    /// Returns how a program connects as this user of the manifest, or else as the image's variables say, or else as the
+    /// administrator.
+    pub(crate) fn endpoints(
+        &self,
+        cluster: &ClusterDirectory<'_>,
+        status: &StatusReport,
+        user: Option<&String>,
+    ) -> Endpoints {
+        let Fixture { setup, image, options, .. } = self.fixture;
+        let of_manifest = user.and_then(|user| setup.passwords.get_key_value(user));
+        let (user, password) = (of_manifest.map(|(user, password)| (user.as_str(), password.as_str())))
+            .or(image.login())
+            .unwrap_or((&status.credentials.user, &status.credentials.password));
         Endpoints {
-            user: user.clone(),
-            password: password.clone(),
-            database: status.credentials.database.clone(),
+            user: user.to_owned(),
+            password: password.to_owned(),
+            database: image.database().unwrap_or(&status.credentials.database).to_owned(),
             writers: match &status.cluster {
                 Some(endpoint) => vec![address(endpoint.port)],
                 None => status.instances.iter().map(|instance| address(instance.port)).collect(),
             },
             reader: status.reader.as_ref().map(|endpoint| address(endpoint.port)),
+            temporary: Some(TemporaryEnvironment {
+                socket: cluster.socket.path.display().to_string(),
+                has_image_accounts: image.login().is_some() && of_manifest.is_none(),
+                has_empty_root_password: image.has_empty_root_password(),
+                variables: options.env.clone(),
+            }),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::commands::{
     self, DEFAULT_USER, fetch_status, print_line, print_notice, system_error, wait_for_status_change,
 };
 use crate::container::ParameterValidator;
+use crate::container::socket::ClientSocket;
 use crate::control::ControlError;
 use crate::data_dir::{DataDir, DataDirError, command_hint};
 use crate::default_dirs::DefaultDataDirs;
@@ -201,7 +202,12 @@ fn run(
     progress: Option<StartupProgress>,
     stopped_siblings: Vec<DataDir>,
 ) -> Result<ShutdownCause, PlaygroundError> {
+    let socket = args.socket.clone();
     let prepared = reserved.prepare(args, layout.clone(), user)?;
+    if let Some(path) = socket {
+        let socket = ClientSocket::start(&[path], prepared.mode(), prepared.routes());
+        socket.map_err(system_error("create the Unix socket"))?.open_to_all();
+    }
     let endpoints = prepared.pending_endpoints().open()?;
     let arguments = prepared.sibling_arguments();
     let cause = std::thread::scope(|scope| {

@@ -14,6 +14,15 @@ fn password_hash() -> String {
     PLACEHOLDER_PASSWORD_HASH.iter().fold("*".to_owned(), |text, byte| format!("{text}{byte:02X}"))
 }
 
+fn login_clause() -> String {
+    format!("IDENTIFIED WITH mysql_native_password AS '{}' ACCOUNT LOCK", password_hash())
+}
+
+/// Keeps an account, if it exists, only as a definer. Its clients then log in as another account that matches them.
+pub fn convert_to_placeholder(connection: &mut Conn, account: &str) -> Result<(), SqlError> {
+    execute(connection, &format!("ALTER USER IF EXISTS {account} {}", login_clause()))
+}
+
 /// Creates a placeholder with all privileges on `databases`, unless the account exists. Returns whether it did.
 /// `definer` is `user@host`, without quotes.
 pub fn create_placeholder(
@@ -35,8 +44,7 @@ pub fn create_placeholder(
 
 /// Creates a placeholder without privileges, unless the account exists. Returns whether it did.
 pub(crate) fn create_account(connection: &mut Conn, account: &str) -> Result<bool, SqlError> {
-    let login = format!("IDENTIFIED WITH mysql_native_password AS '{}' ACCOUNT LOCK", password_hash());
-    match execute(connection, &format!("CREATE USER {account} {login}")) {
+    match execute(connection, &format!("CREATE USER {account} {}", login_clause())) {
         Err(SqlError::Server { code: ER_CANNOT_USER, .. }) => Ok(false),
         created => created.map(|()| true),
     }
@@ -54,7 +62,7 @@ pub(crate) fn grant_databases(
 }
 
 /// Returns the databases other than the server's and the operator's own.
-pub(crate) fn user_databases(connection: &mut Conn) -> Result<Vec<String>, SqlError> {
+pub fn user_databases(connection: &mut Conn) -> Result<Vec<String>, SqlError> {
     let own = ["information_schema", "mysql", "performance_schema", "sys", crds::setup::JOURNAL_DATABASE];
     let all = query_bytes(connection, "SHOW DATABASES")?;
     Ok(String::from_utf8_lossy(&all).lines().filter(|name| !own.contains(name)).map(str::to_owned).collect())

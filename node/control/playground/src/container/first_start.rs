@@ -141,7 +141,7 @@ impl ContainerInitializer {
         ]);
         if let Some(dir) = scripts {
             let scripts = scripts::list(dir).map_err(DataDirError::io("read", dir))?;
-            scripts::run(&scripts, &variables, &self.layout.run_dir())?;
+            scripts::run(&scripts, &variables, &self.layout.run_dir(), |_| {})?;
         }
         settings.final_statement().into_iter().try_for_each(&mut run)?;
         std::fs::remove_file(&self.in_progress_marker)

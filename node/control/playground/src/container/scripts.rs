@@ -12,7 +12,7 @@ use super::{ContainerError, INTERNAL_USER};
 const RUN_SCRIPTS: &str = include_str!("run_scripts.sh");
 
 /// Returns the scripts in a directory, sorted by name. Hidden files are skipped.
-pub(super) fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(std::path::absolute(dir)?) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?.collect::<io::Result<Vec<_>>>()?,
@@ -23,11 +23,13 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Runs scripts with the given environment variables. Temporary files go into `work_dir`.
-pub(super) fn run(
+/// Runs scripts with the given environment variables. Temporary files go into `work_dir`. `configure` may
+/// change the shell's command.
+pub(crate) fn run(
     mut scripts: &[PathBuf],
     variables: &[(&str, String)],
     work_dir: &Path,
+    configure: impl Fn(&mut Command),
 ) -> Result<(), ContainerError> {
     // The shell writes the path of the current script to the progress file.
     let (runner, progress_file) = (work_dir.join("run_scripts.sh"), work_dir.join("current-script"));
@@ -36,6 +38,7 @@ pub(super) fn run(
         fs::write(&runner, RUN_SCRIPTS).map_err(io_error)?;
         let mut shell = Command::new("bash");
         shell.args([&runner, &progress_file]).args(scripts);
+        configure(&mut shell);
         for (name, value) in variables {
             shell.env(name, value).env_remove(format!("{name}_FILE"));
         }
@@ -82,7 +85,7 @@ mod tests {
         }
         let out = dir.path().join(".out");
         let variables = [("OUT", out.display().to_string())];
-        let result = run(&list(dir.path()).expect("listed"), &variables, dir.path());
+        let result = run(&list(dir.path()).expect("listed"), &variables, dir.path(), |_| {});
         (result, fs::read_to_string(out).unwrap_or_default())
     }
 

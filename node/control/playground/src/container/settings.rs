@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+const SYSTEM_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
+
 /// Looks up an environment variable.
 pub(crate) type EnvLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
@@ -116,8 +118,21 @@ impl ContainerInitSettings {
         ]
     }
 
+    /// Returns the database if a manifest accepts its name. Another one is created, but the console does not select it.
+    pub(crate) fn database_for_manifest(&self) -> Option<&str> {
+        self.database.as_deref().filter(|name| {
+            name.len() <= 64
+                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+                && !SYSTEM_DATABASES.iter().any(|system| name.eq_ignore_ascii_case(system))
+        })
+    }
+
     /// Returns the SQL statements that create the accounts and the database.
     pub(crate) fn statements(&self, root_password: &str) -> Vec<String> {
+        [self.root_statements(root_password), self.database_statements()].concat()
+    }
+
+    fn root_statements(&self, root_password: &str) -> Vec<String> {
         let mut all = Vec::new();
         let mut hosts = vec!["localhost"];
         hosts.extend(Some(self.root_host.as_str()).filter(|host| *host != "localhost"));
@@ -126,6 +141,12 @@ impl ContainerInitSettings {
             all.push(format!("CREATE USER {root} IDENTIFIED BY {}", quote_string(root_password)));
             all.push(format!("GRANT ALL ON *.* TO {root} WITH GRANT OPTION"));
         }
+        all
+    }
+
+    /// Returns the SQL statements that create the database and its user.
+    pub(crate) fn database_statements(&self) -> Vec<String> {
+        let mut all = Vec::new();
         let database = self.database.as_ref().map(|name| name.replace('`', "``"));
         all.extend(database.iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS `{name}`")));
         if let (Some(user), Some(password)) = (&self.user, &self.password) {

@@ -1,4 +1,4 @@
-//! The container's Unix socket. It routes like the cluster endpoint: each connection is handed off to the
+//! The Unix socket of the container and of a temporary cluster. It routes like the cluster endpoint: each connection is handed off to the
 //! current writer.
 //!
 //! Initialization scripts use the socket too. Until initialization is complete, connections from any other
@@ -28,14 +28,14 @@ const ANCESTORS_MAX: usize = 256;
 
 /// A Unix socket that is served until the cluster stops.
 #[derive(Clone)]
-pub(super) struct ClientSocket {
+pub(crate) struct ClientSocket {
     pub(super) path: PathBuf,
     public: Arc<AtomicBool>,
 }
 
 impl ClientSocket {
     /// Listens at the first usable one of `paths`, and links the others to it.
-    pub(super) fn start(
+    pub(crate) fn start(
         paths: &[PathBuf],
         mode: ClusterMode,
         routes: watch::Receiver<EndpointRoutes>,
@@ -54,7 +54,7 @@ impl ClientSocket {
     }
 
     /// Accepts connections from all processes from now on.
-    pub(super) fn open_to_all(&self) {
+    pub(crate) fn open_to_all(&self) {
         self.public.store(true, Ordering::Release);
     }
 
@@ -125,7 +125,7 @@ fn bind_and_link(paths: &[PathBuf]) -> io::Result<(StdListener, PathBuf)> {
 }
 
 /// Removes a socket or link on which no server listens. Other files stay.
-fn remove_stale(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_stale(path: &Path) -> io::Result<()> {
     let kind = fs::symlink_metadata(path).map(|metadata| metadata.file_type());
     let is_stale =
         kind.is_ok_and(|kind| kind.is_socket() || kind.is_symlink()) && StdStream::connect(path).is_err();

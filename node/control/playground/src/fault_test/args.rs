@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum, value_parser};
 use crds::cluster::ClusterMode;
 use node_app_test::{RunningClusterOptions, TestError, TestOptions};
 
-use crate::temporary_cluster::FixtureArgs;
+use crate::temporary_cluster::{FixtureArgs, ProjectOptions};
 
 #[derive(Args, Debug)]
 #[command(
@@ -26,7 +26,7 @@ pub(crate) struct TestArgs {
     /// Test a running cluster instead of a temporary one. Pass mysql://USER:PASSWORD@HOST:PORT/DATABASE for its cluster
     /// endpoint and again for its reader endpoint, or for each writer. The password may also be in $MYSQL_PWD. With --user,
     /// only that user's sessions are tested.
-    #[arg(long = "url", value_name = "URL", conflicts_with_all = ["file", "init", "setup", "mode", "port", "jobs"])]
+    #[arg(long = "url", value_name = "URL", conflicts_with_all = ["file", "init", "init_dir", "setup", "mode", "engine_version", "port", "socket", "env", "jobs"])]
     pub(super) urls: Vec<String>,
     #[command(flatten)]
     pub(super) running: RunningClusterOptions,
@@ -45,12 +45,13 @@ enum TestMode {
 }
 
 impl TestArgs {
-    pub(super) fn jobs(&self) -> Result<Option<usize>, TestError> {
-        match (self.fixture.port, self.jobs) {
-            (0, jobs) => Ok(jobs.map(usize::from)),
-            (_, None | Some(1)) => Ok(Some(1)),
-            _ => Err(TestError::Untestable(
-                "parallel runs cannot share one --port: remove it, or --jobs".into(),
+    pub(super) fn jobs(&self, options: &ProjectOptions) -> Result<Option<usize>, TestError> {
+        let has_fixed_address = options.port.is_some_and(|port| port != 0) || options.socket.is_some();
+        match (has_fixed_address, self.jobs) {
+            (false, jobs) => Ok(jobs.map(usize::from)),
+            (true, None | Some(1)) => Ok(Some(1)),
+            (true, Some(_)) => Err(TestError::Untestable(
+                "parallel runs cannot share one --port or --socket: remove it, or --jobs".into(),
             )),
         }
     }

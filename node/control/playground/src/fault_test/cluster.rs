@@ -55,11 +55,14 @@ impl<'a> TemporaryClusters<'a> {
         processes: &'a Processes,
     ) -> Result<Self, TestError> {
         let manifest = test_manifest(fixture, mode, args.options.needs_binary_log());
-        let launcher = ClusterLauncher { fixture, manifest, processes, interruption: test.interruption() };
-        let clusters = Self { launcher, user: args.fixture.user.as_ref(), dir: temporary_dir()? };
+        // A socket would still lead to blue after a switchover.
+        let has_socket = !args.options.needs_binary_log();
+        let launcher =
+            ClusterLauncher { fixture, manifest, has_socket, processes, interruption: test.interruption() };
+        let clusters = Self { launcher, user: fixture.options.user.as_ref(), dir: temporary_dir()? };
         let cluster = clusters.start(&[], None)?;
-        clusters.launcher.apply_sql_setup(&cluster.status)?;
-        if let Some(script) = &args.fixture.setup {
+        clusters.launcher.apply_sql_setup(&cluster.directory, &cluster.status)?;
+        if let Some(script) = &fixture.options.setup {
             test.run_setup(&clusters, &cluster, script)?;
         }
         fs::rename(cluster.take_snapshot()?, clusters.snapshot())?;
@@ -78,7 +81,7 @@ impl<'a> TemporaryClusters<'a> {
 
     fn start(&self, up_options: &[&OsStr], user: Option<&String>) -> Result<TemporaryCluster<'_>, TestError> {
         let (directory, status) = self.launcher.start(temporary_dir()?, up_options)?;
-        let endpoints = self.launcher.endpoints(&status, user);
+        let endpoints = self.launcher.endpoints(&directory, &status, user);
         let instances = status.instances.iter().map(|instance| instance.name.clone()).collect();
         let (green, snapshot) = (OnceLock::new(), Mutex::default());
         Ok(TemporaryCluster { green, directory, clusters: self, snapshot, status, instances, endpoints })

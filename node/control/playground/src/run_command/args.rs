@@ -3,10 +3,9 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
-use crds::cluster::ClusterMode;
+use clap::Args;
 
-use crate::temporary_cluster::FixtureArgs;
+use crate::temporary_cluster::{FixtureArgs, ModeOption, ReaderKind};
 
 #[derive(Args, Debug)]
 pub(crate) struct RunArgs {
@@ -14,10 +13,12 @@ pub(crate) struct RunArgs {
     pub(super) fixture: FixtureArgs,
     /// Cluster mode. Default: the manifest's, or single-master.
     #[arg(long, value_enum)]
-    mode: Option<RunMode>,
-    /// Make the replicas serve the database as it was after the setup, so that the program never reads its own writes
-    /// through the reader endpoint.
-    #[arg(long)]
+    pub(super) mode: Option<ModeOption>,
+    /// What the reader endpoint shows. Default: fresh, or live if the manifest has a replica lag or no replica.
+    #[arg(long, value_enum, value_name = "KIND")]
+    pub(super) reader: Option<ReaderKind>,
+    /// The same as --reader stale.
+    #[arg(long, conflicts_with = "reader")]
     pub(super) stale_reader: bool,
     /// Directory in which to keep the cluster's data while the program runs. Default: /dev/shm, or $TMPDIR or /tmp if
     /// /dev/shm has too little space.
@@ -26,19 +27,4 @@ pub(crate) struct RunArgs {
     /// The program and its arguments.
     #[arg(value_name = "COMMAND", last = true, required = true)]
     pub(super) command: Vec<OsString>,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum RunMode {
-    SingleMaster,
-    MultiMaster,
-}
-
-impl RunArgs {
-    pub(super) fn mode(&self) -> Option<ClusterMode> {
-        self.mode.map(|mode| match mode {
-            RunMode::SingleMaster => ClusterMode::SingleMaster,
-            RunMode::MultiMaster => ClusterMode::MultiMaster,
-        })
-    }
 }

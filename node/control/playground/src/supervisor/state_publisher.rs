@@ -21,6 +21,7 @@ use crate::status::{
     CustomEndpointReport, EndpointAddress, HostEntry, InstanceReport, ProcessState, StatusReport,
     StorageReport,
 };
+use crate::temporary_cluster::READER_PARAMETER;
 use crate::web_console::{self, ConsoleListener};
 
 impl Supervisor {
@@ -55,6 +56,12 @@ impl Supervisor {
         routes.instance_names = self.instances().map(|one| (one.number, one.name.clone())).collect();
         routes.holds_connections = self.auto_pause.holds_connections();
         routes.has_aurora_failures = crds::realism::has_aurora_failures(&self.setup.cluster.parameters);
+        routes.reader_needs_replica = self
+            .setup
+            .cluster
+            .parameters
+            .get(READER_PARAMETER)
+            .is_some_and(|it| !it.eq_ignore_ascii_case("live"));
         routes.clients = self.setup.routes.borrow().clients.clone();
         let epoch = self.highest_epoch;
         self.setup.routes.send_if_modified(|current| {

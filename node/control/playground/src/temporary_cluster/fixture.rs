@@ -1,55 +1,40 @@
 //! The manifest and the scripts from which temporary clusters are built.
 
 use std::fs;
-use std::path::PathBuf;
 
-use clap::Args;
-use crds::cluster::ClusterMode;
+use crds::cluster::{ClusterMode, IntOrString};
 use crds::manifest::AuroraClusterManifest;
 use node_app_test::TestError;
 use node_setup::init_sql::LoadedScript;
 
+use super::image_settings::ImageSettings;
+use super::{ProjectOptions, TEMPORARY_PARAMETER};
 use crate::ParameterValidator;
 use crate::commands::print_notice;
 use crate::data_dir::random_password;
 use crate::manifest::{self, ValidatedManifest};
 use crate::sql_setup::SqlSetup;
 
-#[derive(Args, Debug)]
-pub(crate) struct FixtureArgs {
-    /// AuroraCluster manifest, with its users and init SQL. Default: a small cluster with the database `app`.
-    #[arg(short = 'f', long, value_name = "FILE")]
-    pub(crate) file: Option<PathBuf>,
-    /// SQL script that creates the initial data. May be repeated.
-    #[arg(long, value_name = "FILE")]
-    init: Vec<PathBuf>,
-    /// Shell command that runs once after the scripts, as the administrator and without faults, such as a migration.
-    #[arg(long, value_name = "COMMAND")]
-    pub(crate) setup: Option<String>,
-    /// Account of the manifest's spec.users that the program uses. Default: the administrator.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) user: Option<String>,
-    /// First MySQL port, for a program with a fixed configuration. With 0, each run has other free ports.
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
-    pub(crate) port: u16,
-}
-
 pub(crate) struct Fixture {
+    pub(crate) options: ProjectOptions,
     pub(crate) source: ValidatedManifest,
     pub(crate) setup: SqlSetup,
+    pub(crate) image: ImageSettings,
     /// The administrator's password.
     pub(crate) password: String,
-    pub(crate) port: u16,
     pub(crate) check: ParameterValidator,
 }
 
 impl Fixture {
-    pub(crate) fn read(args: &FixtureArgs, check: ParameterValidator) -> Result<Self, TestError> {
+    pub(crate) fn read(options: ProjectOptions, check: ParameterValidator) -> Result<Self, TestError> {
         let (mut manifest, origin) =
-            manifest::read(args.file.as_deref(), None).map_err(TestError::platform)?;
-        if args.file.is_none() {
-            manifest.spec.storage.nodes = 3;
+            manifest::read(options.file.as_deref(), None).map_err(TestError::platform)?;
+        let (image, spec) = (ImageSettings::read(&options)?, &mut manifest.spec);
+        if options.file.is_none() {
+            spec.storage.nodes = 3;
+            image.database_for_manifest().iter().for_each(|name| (*name).clone_into(&mut spec.database));
         }
+        spec.engine_version = options.engine_version.clone().or(spec.engine_version.take());
         let mut source = manifest::validate_for_playground(manifest, origin).map_err(TestError::platform)?;
         manifest::check_parameters(&source, check).map_err(TestError::platform)?;
         for (_, warning) in manifest::ignored_fields(&source.manifest.spec) {
@@ -59,22 +44,23 @@ impl Fixture {
             print_notice("Warning: spec.replication has no effect in a test.");
         }
         let mut setup = SqlSetup::default().resolve(&source).map_err(TestError::platform)?;
-        for (number, path) in (1..).zip(&args.init) {
+        for (number, path) in (1..).zip(&options.init) {
             let name = format!("{number} ({:.50})", path.file_name().unwrap_or_default().to_string_lossy());
             let decode = |bytes| LoadedScript::decode(name, bytes, false).map_err(std::io::Error::other);
             setup.scripts.push(fs::read(path).and_then(decode).map_err(TestError::file("read", path))?);
         }
         setup.scripts.iter_mut().for_each(|script| script.has_temporary_cluster = true);
-        setup.is_pending |= !args.init.is_empty();
-        if let Some(user) = args.user.as_ref().filter(|user| !setup.passwords.contains_key(*user)) {
+        setup.is_pending |= !options.init.is_empty();
+        if let Some(user) = options.user.as_ref().filter(|user| !setup.passwords.contains_key(*user)) {
             return Err(TestError::Untestable(format!("the manifest's spec.users does not list {user}")));
         }
         let password = random_password().map_err(TestError::platform)?;
-        Ok(Self { source, setup, password, port: args.port, check })
+        Ok(Self { options, source, setup, image, password, check })
     }
 
+    /// Returns the mode of the project file, or else of the manifest.
     pub(crate) fn mode(&self) -> ClusterMode {
-        self.source.cluster.mode
+        self.options.mode.map_or(self.source.cluster.mode, ClusterMode::from)
     }
 
     /// Returns the manifest for a cluster in this mode. The cluster starts empty, and never touches the user's object
@@ -83,6 +69,7 @@ impl Fixture {
         let mut manifest = self.source.manifest.clone();
         let spec = &mut manifest.spec;
         spec.mode = mode;
+        spec.parameters.insert(TEMPORARY_PARAMETER.into(), IntOrString::Text("ON".into()));
         (spec.backup, spec.backtrack_window, spec.auto_pause, spec.bootstrap) = (None, None, None, None);
         (spec.users, spec.databases, spec.replication) = (Vec::new(), Vec::new(), None);
         manifest
