@@ -228,6 +228,8 @@ def main() -> None:
     arguments = parser.parse_args()
     run(sys.executable, "-m", "venv", DOWNLOADS / "python")
     run(PYTHON, "-m", "pip", "install", "--requirement", ROOT / "python/tests/requirements.txt", *DEPENDENCIES)
+    # Django 6.1 refuses MySQL 8.0, with which the suites are compared.
+    run(PYTHON, "-m", "pip", "install", "Django==6.0.11")
     for project in PROJECTS:
         download(project)
     homes = [mysql_home(KEPT) if server == "mysql" else None for server in arguments.servers.split(",")]

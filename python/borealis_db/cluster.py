@@ -8,9 +8,11 @@ import subprocess
 import sys
 import tempfile
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
 
-from borealis_db.endpoints import BorealisError, Endpoints
+from borealis_db.endpoints import READER_PORT_VARIABLE, BorealisError, Endpoint, Endpoints
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -43,13 +45,18 @@ def run_command(command: Sequence[str], environment: Mapping[str, str] | None = 
 
 
 class Cluster:
-    def __init__(self, options: Sequence[str]) -> None:
+    def __init__(self, options: Sequence[str], root: Path) -> None:
+        """`root` is where the command looks for borealis.toml."""
         self.binary = find_binary()
+        # A setup command finds the programs of a virtual environment that is not activated.
+        path = os.pathsep.join([str(Path(sys.executable).parent), os.environ.get("PATH", os.defpath)])
+        self._inherited = os.environ | {"PATH": path}
+        options = [*options, f"--env={READER_PORT_VARIABLE}={{reader_port}}"]
         command = [self.binary, "playground", "run", *options, "--", sys.executable, "-I", "-S", "-c", KEEP_ALIVE]
         with tempfile.TemporaryFile("a+", errors="replace") as log:
             # In its own session, the cluster outlives Ctrl-C until the fixtures have been torn down.
             self._process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True
+                command, cwd=root, env=self._inherited, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True
             )
             line = self._process.stdout.readline() if self._process.stdout else b""
             if not line:
@@ -57,13 +64,21 @@ class Cluster:
                 log.seek(0)
                 raise BorealisError(f"the cluster did not start:\n{log.read().strip()}")
         self.environment: dict[str, str] = json.loads(line)
+        status = json.loads(self.playground("status", "-o", "json"))
+        self._administrator = status["credentials"]
+        self.has_replica = status["mode"] == "SingleMaster" and len(status["instances"]) > 1
         self.endpoints = Endpoints.from_environment(self.environment)
+
+    def as_administrator(self, endpoint: Endpoint) -> Endpoint:
+        return replace(endpoint, user=self._administrator["user"], password=self._administrator["password"])
+
+    def changed_variables(self) -> dict[str, str | None]:
+        """Returns the variables that `playground run` has set, and with None those that it has removed."""
+        names = self.environment.keys() | self._inherited.keys()
+        return {name: self.environment.get(name) for name in names if self.environment.get(name) != self._inherited.get(name)}
 
     def playground(self, *arguments: str) -> str:
         return run_command([self.binary, "playground", *arguments], self.environment)
-
-    def status(self) -> Any:
-        return json.loads(self.playground("status", "-o", "json"))
 
     def close(self) -> None:
         # Closing the pipe is not enough, because a process that a test has forked may still have it open.

@@ -105,21 +105,28 @@ def django_db_setup(_borealis_database: WorkerDatabase, django_db_blocker: Djang
 
     def reset(_: object) -> None:
         connections.close_all()
-        _borealis_database.reset()
+        _borealis_database.begin_test()
 
     # Rolled-back tests have advanced the counters, and may have committed through DDL. Django 5.2 made this a class method.
     original = vars(TransactionTestCase)["_fixture_setup"]
 
     def set_up(case: object) -> None:
-        _borealis_database.reset()
+        _borealis_database.begin_test()
         getattr(original, "__func__", original)(case)
 
+    # The rows of `setUp` are fixtures too.
+    def call_test(case: object, method: object) -> None:
+        _borealis_database.sync_stale_reader()
+        original_call(case, method)
+
+    original_call = TransactionTestCase._callTestMethod  # noqa: SLF001
     with django_db_blocker.unblock():
         point_connections(_borealis_database.endpoints.writer, _borealis_database.endpoints.reader)
     with pytest.MonkeyPatch.context() as patch:
         is_class_method = isinstance(original, classmethod)
         patch.setattr(TransactionTestCase, "_fixture_setup", classmethod(set_up) if is_class_method else set_up)
         patch.setattr(TransactionTestCase, "_fixture_teardown", reset)
+        patch.setattr(TransactionTestCase, "_callTestMethod", call_test)
         yield
     with django_db_blocker.unblock():
         connections.close_all()
@@ -128,5 +135,4 @@ def django_db_setup(_borealis_database: WorkerDatabase, django_db_blocker: Djang
 @pytest.fixture
 def _borealis_clean_database(_borealis_database: WorkerDatabase, transactional_db: None) -> WorkerDatabase:  # noqa: ARG001
     """Django decides when to reset, because a TestCase keeps its class's data in an open transaction."""
-    _borealis_database.prepare_reader()
     return _borealis_database

@@ -1,4 +1,4 @@
-"""Turns a database into statements that recreate everything that a template copies, under any name."""
+"""Turns a database into statements that recreate everything that a template copies."""
 
 from contextlib import closing
 from typing import TYPE_CHECKING
@@ -31,7 +31,8 @@ def dump_database(endpoint: Endpoint) -> list[str]:
         return statements
 
 
-def load_database(endpoint: Endpoint, name: str, statements: list[str]) -> None:
+def load_database(endpoint: Endpoint, statements: list[str]) -> None:
+    name = endpoint.database
     with closing(Session(endpoint, SETTINGS)) as session:
         session.query(f"DROP DATABASE IF EXISTS {quote_name(name)}")
         session.query(f"CREATE DATABASE {quote_name(name)}")

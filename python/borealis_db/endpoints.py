@@ -3,7 +3,7 @@
 pytest loads this package in every suite of the environment, so the driver is imported only when it is needed.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote, unquote, urlsplit
 
@@ -11,6 +11,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     import pymysql
+
+SECURE_TRANSPORT_REQUIRED = 3159
+READER_PORT_VARIABLE = "BOREALIS_READER_PORT"
 
 
 class BorealisError(Exception):
@@ -33,7 +36,7 @@ class Endpoint:
     def from_url(cls, url: str) -> Self:
         parts = urlsplit(url)
         user, password = unquote(parts.username or ""), unquote(parts.password or "")
-        return cls(parts.hostname or "", parts.port or 3306, user, password, parts.path.removeprefix("/"))
+        return cls(parts.hostname or "", parts.port or 3306, user, password, unquote(parts.path.removeprefix("/")))
 
     def url(self, scheme: str = "mysql") -> str:
         """For SQLAlchemy, pass a scheme such as `mysql+pymysql`."""
@@ -42,11 +45,23 @@ class Endpoint:
 
     def connect(self, **options: Any) -> pymysql.Connection:
         """Opens a PyMySQL connection, which the caller closes."""
+        import ssl
+
         import pymysql
 
-        # Preparing TLS would take most of the time of a connection.
-        use_tls = any(name.startswith("ssl") for name in options)
-        return pymysql.connect(**{**vars(self), "ssl_disabled": not use_tls, **options})
+        options = vars(self) | options
+        if any(name.startswith("ssl") for name in options):
+            return pymysql.connect(**options)
+        try:
+            # Preparing TLS would take most of the time of a connection.
+            return pymysql.connect(**options, ssl_disabled=True)
+        except pymysql.OperationalError as error:
+            if error.args[0] != SECURE_TRANSPORT_REQUIRED:
+                raise
+        # Version 8.4 requires TLS. The cluster is on loopback, with a certificate of its own.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        return pymysql.connect(**options, ssl=context)
 
 
 @dataclass(frozen=True)
@@ -59,21 +74,15 @@ class Endpoints:
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str]) -> Self:
-        return cls(
-            Endpoint.from_url(environment["DATABASE_URL"]),
-            Endpoint.from_url(environment["DATABASE_READER_URL"]),
-            tuple(map(Endpoint.from_url, environment["DATABASE_WRITER_URLS"].split(","))),
-        )
-
-    def format(self, template: str) -> str:
-        """Fills in the value of a variable in `borealis_env`."""
-        return template.format(**vars(self.writer), reader_port=self.reader.port)
+        # The project's own variables may replace DATABASE_URL and DATABASE_READER_URL.
+        writers = tuple(map(Endpoint.from_url, environment["DATABASE_WRITER_URLS"].split(",")))
+        return cls(writers[0], replace(writers[0], port=int(environment[READER_PORT_VARIABLE])), writers)
 
 
 class Session:
     """A connection in autocommit mode that returns values as text or bytes. It reopens after it has been lost."""
 
-    def __init__(self, endpoint: Endpoint, settings: str) -> None:
+    def __init__(self, endpoint: Endpoint, settings: str = "autocommit = 1") -> None:
         self._endpoint, self._settings = endpoint, settings
         self._connection: pymysql.Connection | None = None
 

@@ -7,6 +7,7 @@ import fcntl
 import hashlib
 import json
 import os
+import tempfile
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -37,14 +38,18 @@ class Migration:
     has_known_inputs: bool = False
 
 
-def migrated_dump(settings: Settings, migration: Migration | None, cluster: Cluster, cache: Path | None) -> list[str]:
-    has_unknown_inputs = settings.setup or (migration and not migration.has_known_inputs)
+def migrated_dump(settings: Settings, migration: Migration | None, cluster: Cluster, cache: Path | None, *, is_forced: bool) -> list[str]:
+    """With `is_forced`, a cached dump is replaced."""
+    # The project file may name scripts and a setup command too.
+    has_unknown_inputs = settings.setup or settings.project_files or (migration and not migration.has_known_inputs)
     if not cache or (has_unknown_inputs and not settings.migration_files):
         return migrate(settings, migration, cluster)
     path = cache / f"{cache_key(settings, migration, cluster)}.json"
     # Other workers wait here. The kernel releases the lock of a worker that dies.
     with (cache / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        if is_forced:
+            path.unlink(missing_ok=True)
         try:
             statements: list[str] = json.loads(path.read_text())
         except FileNotFoundError, ValueError:
@@ -58,8 +63,9 @@ def migrated_dump(settings: Settings, migration: Migration | None, cluster: Clus
 
 
 def cache_key(settings: Settings, migration: Migration | None, cluster: Cluster) -> str:
-    files = [Path(dump.__file__), *settings.manifests, *settings.init_files, *settings.migration_files]
-    values = [run_command([cluster.binary, "--version"]), settings.mode, settings.setup, *settings.variables.items()]
+    files = [Path(dump.__file__), *settings.project_files, *settings.manifests, *settings.init_files, *settings.migration_files]
+    values = [run_command([cluster.binary, "--version"]), settings.setup, cluster.endpoints.writer.database]
+    values += [cluster.endpoints.writer.user, *settings.schema_options()]
     if migration:
         files += migration.files
         values += migration.values
@@ -68,20 +74,26 @@ def cache_key(settings: Settings, migration: Migration | None, cluster: Cluster)
 
 
 def migrate(settings: Settings, migration: Migration | None, cluster: Cluster) -> list[str]:
-    init_options = [f"--init={file}" for file in settings.init_files]
-    with closing(Cluster([*settings.cluster_options(), *init_options])) as scratch:
-        writer = scratch.endpoints.writer
-        if settings.setup:
-            environment = scratch.environment | settings.environment(scratch.endpoints)
-            run_command(["sh", "-c", settings.setup], environment, cwd=str(settings.root))
-        if migration:
-            migration.run(writer)
-        if outside := other_objects(writer) - other_objects(cluster.endpoints.writer):
-            raise BorealisError(
-                f"the migrations created {', '.join(sorted(outside))}, but only the database {writer.database} is"
-                " kept. Create everything else in the manifest of borealis_manifest."
-            )
-        return dump.dump_database(writer)
+    with tempfile.TemporaryDirectory() as directory:
+        # The other cluster has the project's fixed port and socket.
+        options = ["--reader=live", "--port=0", f"--socket={directory}/mysql.sock"]
+        options += [f"--init={file}" for file in settings.init_files]
+        with closing(Cluster([*settings.cluster_options(), *options], settings.root)) as scratch:
+            return migrate_in(scratch, settings, migration, cluster)
+
+
+def migrate_in(scratch: Cluster, settings: Settings, migration: Migration | None, cluster: Cluster) -> list[str]:
+    if settings.setup:
+        run_command(["sh", "-c", settings.setup], scratch.environment, cwd=str(settings.root))
+    if migration:
+        migration.run(scratch.endpoints.writer)
+    writer = scratch.as_administrator(scratch.endpoints.writer)
+    if outside := other_objects(writer) - other_objects(cluster.as_administrator(cluster.endpoints.writer)):
+        raise BorealisError(
+            f"the migrations created {', '.join(sorted(outside))}, but only the database {writer.database} is"
+            " kept. Create everything else in the manifest of borealis_manifest, or in a script of borealis.toml."
+        )
+    return dump.dump_database(writer)
 
 
 def other_objects(endpoint: Endpoint) -> set[str]:

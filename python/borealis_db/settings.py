@@ -1,5 +1,8 @@
 """The plugin's options, on the command line and in pytest's configuration file."""
 
+import importlib.metadata
+import re
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
@@ -9,17 +12,20 @@ import pytest
 if TYPE_CHECKING:
     import argparse
 
-    from borealis_db.endpoints import Endpoints
-
 MODES = ("single-master", "multi-master")
+READERS = ("fresh", "live", "stale")
+PROJECT_FILE = "borealis.toml"
+FIRST_DJANGO_WITHOUT_MYSQL_8_0 = (6, 1)
 
 
 def add_options(parser: pytest.Parser) -> None:
     group = parser.getgroup("borealis")
-    mode_help, stale_help = "The cluster's mode", "Hold the reader at the start of every test"
+    mode_help, reader_help, stale_help = "The cluster's mode", "What the reader shows", "Use a stale reader"
     group.addoption("--borealis-mode", choices=MODES, help=mode_help)
-    group.addoption("--borealis-stale-reader", action="store_true", help=stale_help)
+    group.addoption("--borealis-reader", choices=READERS, help=reader_help)
+    group.addoption("--borealis-stale-reader", action="store_const", const="stale", dest="borealis_reader", help=stale_help)
     parser.addini("borealis_mode", f"{mode_help}: {' or '.join(MODES)}")
+    parser.addini("borealis_reader", f"{reader_help}: {', '.join(READERS)}")
     parser.addini("borealis_stale_reader", stale_help, type="bool")
     parser.addini("borealis_manifest", "An AuroraCluster manifest, for parameters and accounts")
     parser.addini("borealis_init", "SQL files that create the schema", type="args")
@@ -33,9 +39,10 @@ def add_options(parser: pytest.Parser) -> None:
 class Settings:
     root: Path
     mode: str
-    has_stale_reader: bool
+    reader: str
     uses_django: bool
-    # At most one.
+    # At most one of each.
+    project_files: list[Path]
     manifests: list[Path]
     init_files: list[Path]
     setup: str
@@ -48,8 +55,11 @@ class Settings:
         mode = options.borealis_mode or config.getini("borealis_mode")
         if mode and mode not in MODES:
             raise pytest.UsageError(f"borealis_mode is {mode!r}; use {' or '.join(MODES)}")
-        has_stale_reader = options.borealis_stale_reader or parse_flag(config, "borealis_stale_reader")
-        if has_stale_reader and mode == "multi-master":
+        reader = "stale" if parse_flag(config, "borealis_stale_reader") else config.getini("borealis_reader")
+        reader = options.borealis_reader or reader
+        if reader and reader not in READERS:
+            raise pytest.UsageError(f"borealis_reader is {reader!r}; use {', '.join(READERS)}")
+        if reader == "stale" and mode == "multi-master":
             raise pytest.UsageError("a stale reader needs single-master mode, because only that mode has replicas")
         manifest = config.getini("borealis_manifest")
         if manifest and not (root / manifest).is_file():
@@ -57,8 +67,9 @@ class Settings:
         return cls(
             root=root,
             mode=mode,
-            has_stale_reader=has_stale_reader,
+            reader=reader,
             uses_django=parse_flag(config, "borealis_django"),
+            project_files=[root / PROJECT_FILE] if (root / PROJECT_FILE).exists() else [],
             manifests=[root / manifest] if manifest else [],
             init_files=find_files(config, root, "borealis_init"),
             setup=config.getini("borealis_setup"),
@@ -66,11 +77,23 @@ class Settings:
             variables=dict(map(parse_variable, config.getini("borealis_env"))),
         )
 
-    def cluster_options(self) -> list[str]:
-        return [f"--file={file}" for file in self.manifests] + ([f"--mode={self.mode}"] if self.mode else [])
+    def schema_options(self) -> list[str]:
+        """The options of `playground run` that can change the result of a migration, apart from its files."""
+        options = [f"--env={name}={template}" for name, template in self.variables.items()]
+        if self.mode:
+            options.append(f"--mode={self.mode}")
+        if self.uses_django and not self.manifests and django_version() >= FIRST_DJANGO_WITHOUT_MYSQL_8_0:
+            options.append("--engine-version=8.4")
+        return options
 
-    def environment(self, endpoints: Endpoints) -> dict[str, str]:
-        return {name: endpoints.format(template) for name, template in self.variables.items()}
+    def cluster_options(self) -> list[str]:
+        return [f"--file={file}" for file in self.manifests] + self.schema_options()
+
+
+def django_version() -> tuple[int, ...]:
+    with suppress(importlib.metadata.PackageNotFoundError):
+        return tuple(map(int, re.findall(r"\d+", importlib.metadata.version("django"))[:2]))
+    return ()
 
 
 def parse_flag(config: pytest.Config, option: str) -> bool:
@@ -98,7 +121,7 @@ def find_files(config: pytest.Config, root: Path, option: str) -> list[Path]:
 
 def parse_variable(line: str) -> tuple[str, str]:
     name, separator, template = (part.strip() for part in line.partition("="))
-    fields = ("host", "port", "reader_port", "user", "password", "database")
+    fields = ("host", "port", "reader_port", "user", "password", "database", "socket")
     try:
         template.format(**dict.fromkeys(fields, ""))
         is_valid = bool(name and separator)

@@ -1,5 +1,6 @@
 """Runs pytest with the plugin, as a user does, on the suites in suites/ and on small ones."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -56,13 +57,59 @@ def test_multi_master(pytester: pytest.Pytester) -> None:
 
 def test_django(pytester: pytest.Pytester) -> None:
     shutil.copytree(SUITES / "django_project", pytester.path, dirs_exist_ok=True)
-    run(pytester, "-n2").assert_outcomes(passed=9)
-    run(pytester).assert_outcomes(passed=9)
+    run(pytester, "-n2").assert_outcomes(passed=10)
+    run(pytester).assert_outcomes(passed=10)
     assert migration_count(pytester) == 1
 
     append(pytester.path / "shop/migrations/0001_initial.py", "# A change\n")
     run(pytester, "-k", "conflict").assert_outcomes(passed=1)
     assert migration_count(pytester) == 2
+
+    run(pytester, "-k", "conflict", "--create-db").assert_outcomes(passed=1)
+    assert migration_count(pytester) == 3
+
+
+def test_the_project_file_configures_the_cluster(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    pytester.makefile(".sql", schema="CREATE TABLE t (id INT); INSERT INTO t VALUES (1)")
+    pytester.makefile(
+        ".toml",
+        borealis="""
+        engine-version = "8.4"
+        init = ["schema.sql"]
+        setup = "pytest --version"
+        env = { MYSQL_USER = "shop", MYSQL_PASSWORD = "b", MYSQL_DATABASE = "shop-test", PORT = "{port}", DATABASE_URL = "" }
+        """,
+    )
+    pytester.makeini("[pytest]\nborealis_setup = pytest --version")
+    pytester.makepyfile("""
+        import os, pytest
+
+        @pytest.mark.parametrize("number", range(2))
+        def test_it(borealis, number):
+            assert (borealis.writer.user, borealis.writer.database) == ("shop", "shop-test")
+            assert os.environ["PORT"] == str(borealis.writer.port) and "DATABASE_URL" not in os.environ
+            with borealis.writer.connect(autocommit=True) as connection:
+                assert connection.query("DELETE FROM t") == 1
+                assert connection.query("SELECT 1 WHERE VERSION() LIKE '8.4%'") == 1
+    """)
+    # The setup commands must find the programs of an environment that is not activated.
+    monkeypatch.setenv("PATH", os.defpath)
+    monkeypatch.setenv("DATABASE_URL", "mysql://production.invalid/shop")
+    run(pytester).assert_outcomes(passed=2)
+
+
+def test_a_stale_run_fails_unless_some_worker_reads_from_the_reader(pytester: pytest.Pytester) -> None:
+    pytester.makeini("[pytest]\nborealis_reader = stale\nborealis_init = schema.sql")
+    pytester.makefile(".sql", schema="CREATE TABLE t (id INT)")
+    pytester.makepyfile(test_first=USES_DATABASE)
+    for arguments, code in [(["-n1"], 1), (["-k", "database"], 0)]:
+        result = run(pytester, *arguments)
+        assert result.ret == code
+        result.stdout.fnmatch_lines(["*nothing read from the stale reader*"])
+    pytester.makepyfile(test_second="def test_read(borealis): borealis.reader.connect().query('SELECT * FROM t')")
+    result = run(pytester, "-n2")
+    assert result.ret == 0
+    result.stdout.no_fnmatch_line("*nothing read*")
 
 
 def test_django_refuses_a_database_that_it_cannot_replace(pytester: pytest.Pytester) -> None:
@@ -94,7 +141,9 @@ def test_a_test_cannot_leave_faults_or_transactions_behind(pytester: pytest.Pyte
 
         def test_snapshot_on_the_reader(borealis):
             leaked.append(borealis.reader.connect())
-            leaked[-1].query("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+            with borealis.writer.connect(autocommit=True) as connection:
+                connection.query("CREATE TABLE t (id INT PRIMARY KEY) SELECT 7 AS id")
+            assert leaked[-1].query("SELECT * FROM t") == 1
 
         def test_dropped_database(borealis):
             with borealis.writer.connect() as connection:
@@ -103,12 +152,13 @@ def test_a_test_cannot_leave_faults_or_transactions_behind(pytester: pytest.Pyte
         def test_next(borealis):
             with borealis.writer.connect(autocommit=True) as connection:
                 connection.query("CREATE TABLE t (id INT PRIMARY KEY)")
-                connection.query("INSERT INTO t VALUES (1)")
+                connection.query("INSERT INTO t VALUES (1), (2)")
+            assert leaked[-1].query("SELECT * FROM t") == 2
     """)
     result = run(pytester)
-    result.assert_outcomes(failed=2, passed=4, warnings=3)
+    result.assert_outcomes(failed=2, passed=4, warnings=2)
     result.stdout.fnmatch_lines(
-        ["This fault never fired*1213*", "*its own failure", "*left a transaction or lock open"]
+        ["*This fault never fired*1213*", "*its own failure", "*left a transaction or lock open"]
     )
 
 
@@ -156,6 +206,7 @@ def test_a_failed_migration_is_reported_and_not_cached(pytester: pytest.Pytester
     [
         ("borealis_mode = both", "borealis_mode is 'both'; use single-master or multi-master"),
         ("borealis_mode = multi-master\nborealis_stale_reader = true", "a stale reader needs single-master mode*"),
+        ("borealis_reader = old", "borealis_reader is 'old'; use fresh, live, stale"),
         ("borealis_stale_reader = often", "borealis_stale_reader: *; use true or false"),
         ("borealis_init = schema.sql", "borealis_init: no file matches */schema.sql"),
         ("borealis_migration_files = db/*.py", "borealis_migration_files: no file matches */db/*.py"),

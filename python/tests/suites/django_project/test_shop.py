@@ -33,6 +33,17 @@ class TestCommit(TransactionTestCase):  # type: ignore[misc]
     test_again = test_data_of_the_migration
 
 
+class TestReplica(TransactionTestCase):  # type: ignore[misc]
+    databases = frozenset({"default", "replica"})
+
+    def setUp(self) -> None:
+        Product.objects.create(name="fixture")
+
+    def test_it_has_the_fixture_but_not_the_write(self) -> None:
+        Product.objects.create(name="test")
+        assert names("replica") == ["seed", "fixture"]
+
+
 @pytest.mark.django_db
 def test_rollback() -> None:
     Product.objects.create(name="test")

@@ -80,6 +80,6 @@ def test_a_schema_change_is_undone_while_a_transaction_has_read_the_table(
         connection.query("ALTER TABLE orders ADD note TEXT")
         connection.query("SELECT * FROM orders")
         with warnings.catch_warnings(action="ignore"):
-            request.getfixturevalue("_borealis_database").reset()
+            request.getfixturevalue("_borealis_database").begin_test()
     with borealis.writer.connect() as connection, connection.cursor() as cursor:
         assert cursor.execute("SHOW COLUMNS FROM orders") == 2
