@@ -1,40 +1,32 @@
-// Run in this directory, after `npm ci`: borealis-node playground run --init ../schema.sql -- npm test
+// Run in this directory, after `npm ci`: borealis-node playground run -- npm test
 import mysql from "mysql2/promise";
-import { afterAll, beforeEach, expect, test } from "vitest";
+import { afterAll, expect, test } from "vitest";
+import { alterSystem } from "./isolation.mjs";
 
-const database = `test_${process.env.VITEST_POOL_ID}`;
+const writer = mysql.createPool(process.env.DATABASE_URL);
+const reader = mysql.createPool(process.env.DATABASE_READER_URL);
+afterAll(() => Promise.all([writer.end(), reader.end()]));
 
-function createPool(address) {
-  const url = new URL(address);
-  url.pathname = database;
-  return mysql.createPool(url.href);
-}
+// The column request_id is unique, so a test would fail on another test's order.
+const insertOrder = "INSERT INTO orders (request_id) VALUES ('a')";
 
-const admin = await mysql.createConnection(process.env.DATABASE_URL);
-await admin.query(`CREATE DATABASE IF NOT EXISTS ${database} FROM TEMPLATE app`);
-const writer = createPool(process.env.DATABASE_URL);
-const reader = createPool(process.env.DATABASE_READER_URL);
-
-beforeEach(async () => {
-  await admin.query(`RESET DATABASE ${database}`);
-  await reader.query(`ALTER SYSTEM END STALE READS IN DATABASE ${database}`);
-});
-afterAll(() => Promise.all([admin.end(), writer.end(), reader.end()]));
-
+/**
+ * @param {mysql.Pool} pool
+ * @returns {Promise<number>}
+ */
 async function countOrders(pool) {
   const [[{ count }]] = await pool.query("SELECT COUNT(*) AS count FROM orders");
   return count;
 }
 
 test("an order is stored", async () => {
-  await writer.query("INSERT INTO orders (request_id) VALUES ('a')");
+  await writer.query(insertOrder);
   expect(await countOrders(writer)).toBe(1);
 });
 
-test("a stale reader misses a new order", async () => {
-  await reader.query(`ALTER SYSTEM SIMULATE STALE READS IN DATABASE ${database}`);
-  await writer.query("INSERT INTO orders (request_id) VALUES ('a')");
+test("the stale reader misses a new order", async () => {
+  await writer.query(insertOrder);
   expect(await countOrders(reader)).toBe(0);
-  await reader.query(`ALTER SYSTEM END STALE READS IN DATABASE ${database}`);
+  await alterSystem("SYNC READER");
   expect(await countOrders(reader)).toBe(1);
 });
