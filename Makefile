@@ -260,8 +260,11 @@ pools-test: suite-tools ## Test connection pools against a stale endpoint; POOLS
 pytest-test: suite-tools ## Test the pytest plugin; ONLY=words selects tests
 	@$(stage) $@ 600 python/tests/run.sh $(if $(ONLY),-k '$(ONLY)')
 
-test-suites-test: suite-tools ## Run the examples for JUnit, Go and Vitest, and two real projects' suites with the pytest plugin; needs root
-	@.ci/setup lint go:golang javac:default-jdk mvn:maven
+test-suites-test: suite-tools ## Run the recipes for test frameworks, and two real projects' suites with the pytest plugin; needs root
+	@.ci/setup lint go:golang javac:default-jdk mvn:maven ruby:ruby php:php-cli phpunit:phpunit
+	@ruby -W0 -ractive_record -rmysql2 -e '' 2>/dev/null || .ci/setup active_record:ruby-activerecord mysql2:ruby-mysql2
+	@php --ri pdo_mysql >/dev/null || .ci/setup pdo_mysql:php-mysql
+	@php -r 'require "Illuminate/autoload.php";' >/dev/null 2>&1 || .ci/setup Illuminate:php-laravel-framework
 	@$(stage) $@-examples 600 e2e/test_suites.sh
 	@$(stage) $@-projects 1200 bench/real-suites.sh --binary $(NODE) --servers borealis --rounds 1 --output -
 
