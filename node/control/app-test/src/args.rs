@@ -54,6 +54,9 @@ pub struct TestOptions {
     /// Start no scenario after this time. The report lists the skipped ones. Default: 560 for a server.
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u32).range(1..))]
     time_limit: Option<u32>,
+    /// Accept that --time-limit skips scenarios, or that some writing requests are untested. Otherwise, a test without findings then exits with 3.
+    #[arg(long)]
+    pub(crate) allow_untested: bool,
     /// How long the program may take to recover from a fault or to give up a hung connection.
     #[arg(long, value_name = "SECONDS", default_value_t = 35, value_parser = value_parser!(u32).range(1..))]
     recovery_timeout: u32,
@@ -89,9 +92,6 @@ pub(crate) struct ServerOptions {
     /// Tables to compare although the server also writes them for GET requests or while it is idle.
     #[arg(long, value_name = "TABLE,...", value_delimiter = ',', requires = "has_server")]
     pub(crate) compare: Vec<String>,
-    /// Accept that some writing requests are untested. Otherwise, a test without findings then exits with 3.
-    #[arg(long, requires = "has_server")]
-    pub(crate) allow_untested: bool,
     /// Let advice, such as a missing timeout or idempotency key, fail the test too.
     #[arg(long, requires = "has_server")]
     pub(crate) fail_on_advice: bool,

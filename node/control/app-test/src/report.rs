@@ -143,6 +143,10 @@ impl<'a> Report<'a> {
         self.scenarios.iter().filter(|result| matches(result)).count()
     }
 
+    fn count_out_of_time(&self) -> usize {
+        self.count(|result| result.verdict.skip_reason() == Some(SkipReason::OutOfTime))
+    }
+
     fn print_summary(&self) {
         if !self.ignored_columns.is_empty() && self.server.is_none() {
             let names = Vec::from_iter(self.ignored_columns.iter().cloned()).join(", ");
@@ -162,10 +166,7 @@ impl<'a> Report<'a> {
                 "Errors whose data cannot be judged",
                 self.count(|it| it.outcome == Outcome::Error && !it.judged),
             ),
-            (
-                "Skipped because of --time-limit",
-                self.count(|it| it.verdict.skip_reason() == Some(SkipReason::OutOfTime)),
-            ),
+            ("Skipped because of --time-limit", self.count_out_of_time()),
         ] {
             if count > 0 {
                 self.print(&format!("{text}: {count}"));
@@ -191,19 +192,18 @@ impl<'a> Report<'a> {
         Err(TestError::Untestable(text))
     }
 
-    /// Returns the error for writing requests that are untested although the user has asked for their test.
+    /// Returns the error for work that is undone although the user has asked for it.
     fn missing_coverage(&self) -> Option<TestError> {
-        let is_accepted = self.options.server.allow_untested || !self.options.only.is_empty();
-        let server = self.server.as_ref().filter(|_| !is_accepted)?;
-        match server.tests_failure {
-            Some(_) => {
-                Some(TestError::Incomplete("the tests failed without a fault, so requests may be missing"))
+        let reason = match self.server.as_ref().filter(|_| self.options.only.is_empty()) {
+            _ if self.options.allow_untested => None,
+            Some(server) if server.tests_failure.is_some() => {
+                Some("the tests failed without a fault, so requests may be missing")
             }
-            None => server
-                .coverage
-                .is_incomplete()
-                .then_some(TestError::Incomplete("some writing requests are untested")),
-        }
+            // The coverage knows which skipped scenarios have passed in an earlier test.
+            Some(server) => server.coverage.is_incomplete().then_some("some writing requests are untested"),
+            None => (self.count_out_of_time() > 0).then_some("--time-limit has skipped some scenarios"),
+        };
+        reason.map(TestError::Incomplete)
     }
 
     /// Call this once all scenarios have run.

@@ -10,6 +10,7 @@ use crate::judge::operation::{has_retried_deadlock, unretried_deadlock};
 use crate::judge::races::unforced_race;
 use crate::judge::tests::Case;
 use crate::judge::tests::script::{TOTAL_CHECK, run_script, table_name};
+use crate::judge::verdict::Conclusion;
 use crate::observation::controls::Concurrency;
 use crate::plan::faults::Fault::{self, *};
 use crate::plan::label::{Requests, Rival, Site};
@@ -165,6 +166,24 @@ fn untested_writing_request_has_its_own_exit_code() {
     assert_eq!(exit_code(&[], &[("POST /a", "")], untested(Gap::OutOfTime, true)), 1);
     assert_eq!(exit_code(&[], &[], untested(Gap::StreamedResponse, false)), 0);
     assert_eq!(exit_code(&[], &[], untested(Gap::NotSelected, true)), 0);
+}
+
+#[test]
+fn scenario_that_the_time_limit_skips_is_no_success() {
+    let (passed, skipped) = (label(LostCommit, "a", [""; 3]), label(LostCommit, "b", [""; 3]));
+    let exit_code = |words: &[&str], reason: SkipReason| {
+        let options = options(words);
+        let mut report = Report::new(&options).unwrap();
+        report.server = options.has_server().then(ServerSummary::default);
+        report.add(&passed, Conclusion::Passed.into(), None, Duration::ZERO);
+        report.add(&skipped, reason.into(), None, Duration::ZERO);
+        report.conclude().and_then(|()| report.exit_status()).map_or_else(|error| error.exit_code(), |()| 0)
+    };
+    assert_eq!(exit_code(&[], SkipReason::OutOfTime), 3);
+    assert_eq!(exit_code(&["--allow-untested"], SkipReason::OutOfTime), 0);
+    assert_eq!(exit_code(&[], SkipReason::NoThreads), 0);
+    let selection = ["--serve", "server", "--only", &passed.id, "--only", &skipped.id];
+    assert_eq!(exit_code(&selection, SkipReason::OutOfTime), 3);
 }
 
 #[test]
