@@ -54,12 +54,11 @@ def install() -> None:
         run("micromamba", "create", "-y", "-p", PREFIX, "--override-channels", "-c", "conda-forge", f"gitea={VERSION}")
 
 
-def configure(port: str, url: str) -> list[str | Path]:
+def configure(home: Path, port: str, url: str) -> list[str | Path]:
     """Writes app.ini with the current connection settings, and returns the command that runs Gitea with it.
 
     Gitea must not run as root, so root runs it as the user nobody.
     """
-    home = journey_directory() / "gitea"
     home.mkdir(exist_ok=True)
     path = home / "app.ini"
     path.write_text(CONFIGURATION.format_map({**os.environ, "port": port, "url": url}))
@@ -75,7 +74,7 @@ def configure(port: str, url: str) -> list[str | Path]:
 
 def setup() -> None:
     home = journey_directory() / "gitea"
-    gitea = configure("3000", "http://127.0.0.1:3000")  # These commands do not listen.
+    gitea = configure(home, "3000", "http://127.0.0.1:3000")  # These commands do not listen.
     run(*gitea, "migrate", cwd=home)
     account = ["--username=alice", f"--password={ADMIN_PASSWORD}", "--email=alice@example.com", "--admin"]
     run(*gitea, "admin", "user", "create", *account, "--must-change-password=false", cwd=home)
@@ -87,7 +86,13 @@ def setup() -> None:
 
 
 def serve() -> None:
-    execute(*configure(setting("PORT"), setting("SERVER_URL")), "web", cwd=journey_directory() / "gitea", env={})
+    """Gitea locks its queues and its index, so each copy of the server gets a copy of the files that setup has left."""
+    home = original = journey_directory() / "gitea"
+    if "SERVER_COPY" in os.environ:
+        home = original.with_name(f"gitea-{setting('SERVER_COPY')}")
+        if not home.exists():
+            run("cp", "-a", original, home)
+    execute(*configure(home, setting("PORT"), setting("SERVER_URL")), "web", cwd=home, env={})
 
 
 def test() -> None:
