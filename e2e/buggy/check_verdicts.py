@@ -112,6 +112,9 @@ def check_server(variant: str, mode: str, expected: set[str]) -> bool:
     is_right = (run.returncode, found) == (int(bool(expected)), expected) and all(one["judged"] for one in results)
     is_right &= bool(json.loads(run.stdout)["coverage"] == SERVER_COVERAGE)
     is_right &= ("No further scenarios run in parallel" if has_lock else "Copy 1 of the server") in run.stderr
+    if mode == "single-master":
+        # The hang and the failover each get a copy.
+        is_right &= "Copy 2 of the server" in run.stderr
     is_right &= {one["problem"] for one in results if one["advice"]} <= {"applied-twice-on-retry", "missing-timeout"}
     is_right &= not any("token-of-the-customer" in text for text in texts)
     print(

@@ -25,6 +25,15 @@ pub(crate) enum Work {
 }
 
 impl Work {
+    /// Returns a higher number for work that is likely to wait longer. Few servers give up a hung commit.
+    pub(crate) fn wait_rank(&self) -> usize {
+        match self {
+            Self::Cluster(Priority::Hang) => 2,
+            Self::Cluster(Priority::Cluster) => 1,
+            _ => 0,
+        }
+    }
+
     /// Returns the position of its group, in order of likely harm.
     fn rank(&self) -> usize {
         match self {

@@ -16,11 +16,12 @@ use super::worker::Worker;
 use crate::http::Proxy;
 use crate::judge::finding::FindingId;
 use crate::plan::faults::Fault;
+use crate::plan::requests::Priority;
 use crate::plan::tasks::Work;
 use crate::report::Progress;
 use crate::{TestError, error_chain};
 
-/// A test with fewer kinds of request gets one copy at most, for the scenarios that mostly wait.
+/// A test with fewer kinds of request gets copies only for the scenarios that mostly wait.
 const MANY_KINDS: usize = 10;
 const COPIES_MAX: usize = 4;
 /// All workers pause while a copy's server starts, so a slower server gets no copies without `--jobs`.
@@ -68,8 +69,12 @@ fn count_copies(
 ) -> usize {
     let (options, cores) =
         (server.context.options, std::thread::available_parallelism().map_or(1, usize::from));
-    let has_long_tasks =
-        options.selects(Fault::Hang) && course.count_pending(|work| matches!(work, Work::Cluster(_))) > 0;
+    // Each of these can last for the whole recovery timeout.
+    let is_long = |work: &Work| match work {
+        Work::Cluster(Priority::Hang) => options.selects(Fault::Hang),
+        Work::Cluster(Priority::Cluster) => options.selects(Fault::Hang) && options.selects(Fault::Failover),
+        _ => false,
+    };
     match jobs {
         _ if !server.context.platform.is_temporary() || options.server.server.is_some() => 0,
         Some(jobs) => jobs - 1,
@@ -77,7 +82,7 @@ fn count_copies(
         None if course.count_pending(|work| matches!(work, Work::Basic)) >= MANY_KINDS => {
             cores.min(COPIES_MAX)
         }
-        None => usize::from(has_long_tasks),
+        None => course.count_pending(is_long),
     }
 }
 

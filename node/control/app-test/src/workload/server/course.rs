@@ -1,5 +1,6 @@
 //! The tasks of a server's test: which worker runs which, and what they have come to.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -167,10 +168,11 @@ impl<'a, 'p, 'r> Course<'a, 'p, 'r> {
             let needs_first =
                 if is_long { cluster_need } else { need } > Need::Nothing || matches!(work, Work::ReplicaLag);
             let is_costly = need == Need::Tests && self.recorded.is_costly_to_reach(*kind);
-            // The copies begin with the tasks that mostly wait, so that these run beside the rest.
+            // The copies begin with the tasks that wait longest, so that these run beside the rest.
             let is_for_others = if is_first { is_long && has_copies } else { !is_long };
+            let wait = Reverse(if is_first { 0 } else { work.wait_rank() });
             (is_first || !needs_first)
-                .then(|| (is_costly && !is_long, is_for_others, *group, !knows(*kind), *index))
+                .then(|| (is_costly && !is_long, is_for_others, wait, *group, !knows(*kind), *index))
         };
         let (.., index) = pending.iter().filter_map(order).min().filter(|_| !self.is_out_of_time())?;
         pending.take(&index)
