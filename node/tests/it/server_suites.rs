@@ -58,6 +58,10 @@ fn second_user_and_a_write_back_are_raced_although_a_test_fails() {
         "{text}"
     );
 
+    let [found, next] =
+        ["Found in POST /like with another user: ", "Found in POST /book"].map(|it| text.find(it));
+    assert!(found.is_some() && found < next && next < text.find("\n1. "), "{text}");
+
     let page = std::fs::read_to_string(page.path()).expect("a report");
     assert!(page.contains("coupon=&#x27;&lt;script&gt;new&lt;") && !page.contains("<script"), "{page}");
     assert!(page.contains("<td></td><td><code>UPDATE posts") && !page.contains("secret-value"), "{page}");

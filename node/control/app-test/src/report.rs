@@ -82,6 +82,8 @@ impl<'a> Report<'a> {
         if result.request.is_none() {
             result.transaction = self.start_transaction(&result);
             self.print_result(&result);
+        } else if result.is_failure() && self.count(|other| other.finding_id == result.finding_id) == 0 {
+            Progress::Finding { name: &result.short_name, headline: &result.headline }.print();
         }
         self.scenarios.push(result);
         AcceptedFindings::extend_to_identical(&mut self.scenarios);

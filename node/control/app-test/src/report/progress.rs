@@ -15,6 +15,7 @@ pub(crate) enum Progress<'a> {
     Recording { url: &'a str },
     Request { name: &'a str, repeats_tests: bool, restarts: bool },
     ClusterFault(&'a Label),
+    Finding { name: &'a str, headline: &'a str },
     FailedTests(&'a str),
     Copy { number: usize },
     NoCopy { reason: &'a str },
@@ -43,6 +44,7 @@ impl Progress<'_> {
                 "Testing {name}. It depends on state outside the database, so each run repeats the earlier tests."
             ),
             Self::Request { name, .. } => format!("Testing {name}."),
+            Self::Finding { name, headline } => format!("Found in {name}: {headline}."),
             Self::FailedTests(text) => {
                 format!("Warning: {text}\nThe requests that they have sent are tested anyway.")
             }
