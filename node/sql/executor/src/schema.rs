@@ -4,7 +4,7 @@ mod builtin_routines;
 mod cached_objects;
 mod foreign_key_index;
 pub(crate) mod rds_configuration;
-mod stand_ins;
+mod substitutes;
 mod table_cache;
 
 use std::collections::HashMap;
@@ -49,7 +49,7 @@ use crate::session::store::is_local_name;
 use crate::table_damage::TableDamage;
 use cached_objects::CachedCatalogObjects;
 use foreign_key_index::{ForeignKeyIndex, ReferencingForeignKeys, ReloadedTable, replace_child};
-use stand_ins::follows_tests;
+use substitutes::follows_tests;
 use table_cache::TableDefinitionCache;
 
 pub(crate) use builtin_routines::is_unsupported_procedure;
@@ -484,7 +484,7 @@ impl Catalog for SchemaView {
         }
         let found = self.stored_table(database, table)?;
         if self.follows_tests && !is_local_name(table) && self.is_reader_held(database)? {
-            return self.stand_in(database, table, found);
+            return self.substitute(database, table, found);
         }
         let is_here = |table: &TableDef| {
             let name = (table.database.clone(), table.name.clone());

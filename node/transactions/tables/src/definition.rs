@@ -175,9 +175,9 @@ pub struct TableDef {
     /// Whether changes of the rows go to the binary log.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_logged: bool,
-    /// Whether this definition stands in for the table on a stale reader. The catalog has another one under its name.
+    /// Whether this definition replaces the table on a stale reader. The catalog has another one under its name.
     #[serde(skip)]
-    pub is_stand_in: bool,
+    pub is_substitute: bool,
 }
 
 impl Serialize for TableDef {

@@ -74,7 +74,7 @@ impl TableScan {
     pub(super) fn verify_definition_in_snapshot(&self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
         let table = &self.module.table;
         if table.temporary.is_some()
-            || table.is_stand_in
+            || table.is_substitute
             || txn
                 .get(&definition_key(table), ReadMode::Snapshot)?
                 .is_some_and(|row| matches_table_version(&row, table))

@@ -353,7 +353,7 @@ impl Session {
         let mut stored = query
             .tables
             .iter()
-            .filter(|used| used.table.id != 0 && used.table.temporary.is_none() && !used.table.is_stand_in)
+            .filter(|used| used.table.id != 0 && used.table.temporary.is_none() && !used.table.is_substitute)
             .peekable();
         if !defers_snapshot && stored.peek().is_some() {
             // The catalog version counts every change that an existing snapshot shows.

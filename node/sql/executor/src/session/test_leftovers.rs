@@ -15,7 +15,7 @@ use node_sql_catalog::context::{SessionContext, SessionState};
 use super::SessionManager;
 use super::kill::is_permitted;
 
-/// How long a running statement may take to end by itself. It may belong to a background job of the application.
+/// How long a running statement may take to finish. It may belong to a background job of the application.
 const STATEMENT_GRACE: Duration = Duration::from_secs(1);
 /// How long a closed connection may take to end. After that, the reset waits for its locks.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -36,7 +36,7 @@ impl SchemaView {
     }
 
     /// Returns what takes the place of a table whose current definition is `current`.
-    pub(super) fn stand_in(
+    pub(super) fn substitute(
         &self,
         database: &str,
         table: &str,
@@ -46,7 +46,7 @@ impl SchemaView {
         self.note_database(&copy);
         // A view of the copy names the copy's tables, on which the account has no privileges.
         let copied = self.stored_table(&copy, table)?.filter(|table| table.view.is_none());
-        let mut stand_in = match (copied, current) {
+        let mut substitute = match (copied, current) {
             (Some(copied), _) => {
                 let mut table = TableDef { database: database.to_owned(), ..TableDef::clone(&copied) };
                 table.foreign_keys.iter_mut().for_each(|key| database.clone_into(&mut key.parent_database));
@@ -58,7 +58,7 @@ impl SchemaView {
             }
             (None, view) => return Ok(view),
         };
-        stand_in.is_stand_in = true;
-        Ok(Some(Arc::new(stand_in)))
+        substitute.is_substitute = true;
+        Ok(Some(Arc::new(substitute)))
     }
 }
