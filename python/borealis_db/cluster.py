@@ -56,7 +56,13 @@ class Cluster:
         with tempfile.TemporaryFile("a+", errors="replace") as log:
             # In its own session, the cluster outlives Ctrl-C until the fixtures have been torn down.
             self._process = subprocess.Popen(
-                command, cwd=root, env=self._inherited, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True
+                command,
+                cwd=root,
+                env=self._inherited,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                start_new_session=True,
             )
             line = self._process.stdout.readline() if self._process.stdout else b""
             if not line:
@@ -75,7 +81,11 @@ class Cluster:
     def changed_variables(self) -> dict[str, str | None]:
         """Returns the variables that `playground run` has set, and with None those that it has removed."""
         names = self.environment.keys() | self._inherited.keys()
-        return {name: self.environment.get(name) for name in names if self.environment.get(name) != self._inherited.get(name)}
+        return {
+            name: self.environment.get(name)
+            for name in names
+            if self.environment.get(name) != self._inherited.get(name)
+        }
 
     def playground(self, *arguments: str) -> str:
         return run_command([self.binary, "playground", *arguments], self.environment)

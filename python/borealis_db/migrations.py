@@ -38,7 +38,9 @@ class Migration:
     has_known_inputs: bool = False
 
 
-def migrated_dump(settings: Settings, migration: Migration | None, cluster: Cluster, cache: Path | None, *, is_forced: bool) -> list[str]:
+def migrated_dump(
+    settings: Settings, migration: Migration | None, cluster: Cluster, cache: Path | None, *, is_forced: bool
+) -> list[str]:
     """With `is_forced`, a cached dump is replaced."""
     # The project file may name scripts and a setup command too.
     has_unknown_inputs = settings.setup or settings.project_files or (migration and not migration.has_known_inputs)
@@ -63,7 +65,13 @@ def migrated_dump(settings: Settings, migration: Migration | None, cluster: Clus
 
 
 def cache_key(settings: Settings, migration: Migration | None, cluster: Cluster) -> str:
-    files = [Path(dump.__file__), *settings.project_files, *settings.manifests, *settings.init_files, *settings.migration_files]
+    files = [
+        Path(dump.__file__),
+        *settings.project_files,
+        *settings.manifests,
+        *settings.init_files,
+        *settings.migration_files,
+    ]
     values = [run_command([cluster.binary, "--version"]), settings.setup, cluster.endpoints.writer.database]
     values += [cluster.endpoints.writer.user, *settings.schema_options()]
     if migration:

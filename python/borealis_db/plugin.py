@@ -152,7 +152,9 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
     """Collects the result of a pytest-xdist worker."""
-    node.config.stash.setdefault(STALE_READS, []).extend(getattr(node, "workeroutput", {}).get("borealis_stale_reads", []))
+    node.config.stash.setdefault(STALE_READS, []).extend(
+        getattr(node, "workeroutput", {}).get("borealis_stale_reads", [])
+    )
 
 
 def has_unused_reader(config: pytest.Config) -> bool:

@@ -23,7 +23,9 @@ def add_options(parser: pytest.Parser) -> None:
     mode_help, reader_help, stale_help = "The cluster's mode", "What the reader shows", "Use a stale reader"
     group.addoption("--borealis-mode", choices=MODES, help=mode_help)
     group.addoption("--borealis-reader", choices=READERS, help=reader_help)
-    group.addoption("--borealis-stale-reader", action="store_const", const="stale", dest="borealis_reader", help=stale_help)
+    group.addoption(
+        "--borealis-stale-reader", action="store_const", const="stale", dest="borealis_reader", help=stale_help
+    )
     parser.addini("borealis_mode", f"{mode_help}: {' or '.join(MODES)}")
     parser.addini("borealis_reader", f"{reader_help}: {', '.join(READERS)}")
     parser.addini("borealis_stale_reader", stale_help, type="bool")
