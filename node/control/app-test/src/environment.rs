@@ -89,7 +89,6 @@ pub struct TemporaryEnvironment {
     pub socket: String,
     /// Whether the login is from the variables of the `mysql` image, so that the logins of inherited variables work too.
     pub has_image_accounts: bool,
-    pub has_empty_root_password: bool,
     pub variables: Vec<VariableTemplate>,
 }
 
@@ -140,13 +139,11 @@ impl Endpoints {
         );
         let Some(temporary) = temporary else { return all };
         temporary.redirect(&mut all, inherited, first);
-        if inherited.contains_key("MYSQL_PASSWORD") {
+        if temporary.has_image_accounts || inherited.contains_key("MYSQL_PASSWORD") {
             all.insert("MYSQL_PASSWORD".to_owned(), Some(password.clone()));
         }
-        // Clients send MYSQL_PWD for any account that they have no password for.
-        if temporary.has_empty_root_password
-            || temporary.has_image_accounts && inherited.contains_key("MYSQL_PWD")
-        {
+        if temporary.has_image_accounts {
+            // Clients would send it for every account that has no password. A job's own value stays.
             all.remove("MYSQL_PWD");
         }
         let (port, reader_port) = (first.port.to_string(), reader.port.to_string());
@@ -225,7 +222,6 @@ mod tests {
             temporary: Some(TemporaryEnvironment {
                 socket: "/run/own.sock".to_owned(),
                 has_image_accounts,
-                has_empty_root_password: false,
                 variables: templates.iter().map(|text| text.parse().expect("a valid template")).collect(),
             }),
         };

@@ -193,7 +193,6 @@ impl<'a> ClusterLauncher<'a> {
             temporary: Some(TemporaryEnvironment {
                 socket: cluster.socket.path.display().to_string(),
                 has_image_accounts: image.login().is_some() && of_manifest.is_none(),
-                has_empty_root_password: image.has_empty_root_password(),
                 variables: options.env.clone(),
             }),
         }

@@ -15,10 +15,11 @@ fn password_hash() -> String {
 }
 
 fn login_clause() -> String {
-    format!("IDENTIFIED WITH mysql_native_password AS '{}' ACCOUNT LOCK", password_hash())
+    format!("IDENTIFIED WITH mysql_native_password AS '{}'", password_hash())
 }
 
-/// Keeps an account, if it exists, only as a definer. Its clients then log in as another account that matches them.
+/// Keeps an account, if it exists, only as a definer. Its clients then log in as another account that matches them,
+/// until it gets a password again.
 pub fn convert_to_placeholder(connection: &mut Conn, account: &str) -> Result<(), SqlError> {
     execute(connection, &format!("ALTER USER IF EXISTS {account} {}", login_clause()))
 }
@@ -44,7 +45,7 @@ pub fn create_placeholder(
 
 /// Creates a placeholder without privileges, unless the account exists. Returns whether it did.
 pub(crate) fn create_account(connection: &mut Conn, account: &str) -> Result<bool, SqlError> {
-    match execute(connection, &format!("CREATE USER {account} {}", login_clause())) {
+    match execute(connection, &format!("CREATE USER {account} {} ACCOUNT LOCK", login_clause())) {
         Err(SqlError::Server { code: ER_CANNOT_USER, .. }) => Ok(false),
         created => created.map(|()| true),
     }

@@ -59,6 +59,17 @@ fn root_without_a_password_gets_none_and_inherited_addresses_are_replaced() {
 }
 
 #[test]
+fn suite_can_remove_the_password_of_root() {
+    if !are_installed(&["mysql"]) {
+        return;
+    }
+    let script = r#"mysql -uroot -pa -e "ALTER USER root@localhost IDENTIFIED BY ''" && mysql -uroot -N -e 'SELECT CURRENT_USER()'"#;
+    let (code, output, errors) =
+        RunFixture::new(1).finish(&["--env", "MYSQL_ROOT_PASSWORD=a"], &["sh", "-c", script]);
+    assert_eq!((code, output.as_str()), (0, "root@localhost\n"), "{errors}");
+}
+
+#[test]
 fn wrong_settings_are_named() {
     let fixture = RunFixture::new(1);
     let _server = UnixListener::bind(fixture.dir.path().join("used.sock")).expect("a socket");

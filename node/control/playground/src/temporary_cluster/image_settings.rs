@@ -91,10 +91,6 @@ impl ImageSettings {
         self.settings.database_for_manifest()
     }
 
-    pub(super) fn has_empty_root_password(&self) -> bool {
-        self.root_password.is_empty()
-    }
-
     fn creates_root(&self) -> bool {
         self.has_root || !self.scripts.is_empty()
     }
