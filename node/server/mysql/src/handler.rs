@@ -137,6 +137,8 @@ pub enum SessionChange {
 pub trait ResultWriter {
     /// Completes a statement that returns no rows.
     fn ok(&mut self, outcome: &StatementOutcome) -> Result<(), MysqlError>;
+    /// Says whether another result follows each result set that starts from now on.
+    fn set_more_results(&mut self, has_more: bool);
     /// Starts a result set.
     fn columns(&mut self, columns: &[Column<'_>]) -> Result<(), MysqlError>;
     /// Writes one row, with one value per column.

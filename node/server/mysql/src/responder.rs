@@ -113,6 +113,9 @@ pub(crate) struct Responder<'a> {
     shapes: Vec<ColumnFormat>,
     cursor: ServerCursor,
     state: ResponseState,
+    /// The flags of the EOF packet after the column definitions. A client that discards the rows, as MariaDB's
+    /// Connector/C does, learns only from them that it must read further results.
+    column_flags: u16,
     /// The client is uploading a file.
     receiving_file: bool,
     disconnected: bool,
@@ -133,6 +136,7 @@ impl<'a> Responder<'a> {
             shapes: Vec::new(),
             cursor: ServerCursor::default(),
             state: ResponseState::NoResult,
+            column_flags: 0,
             receiving_file: false,
             disconnected: false,
         }
@@ -252,8 +256,12 @@ impl ResultWriter for Responder<'_> {
         Ok(())
     }
 
+    fn set_more_results(&mut self, has_more: bool) {
+        self.column_flags = if has_more { status::MORE_RESULTS } else { 0 };
+    }
+
     fn columns(&mut self, columns: &[Column<'_>]) -> Result<(), MysqlError> {
-        self.write_columns(columns, 0)
+        self.write_columns(columns, self.column_flags)
     }
 
     fn row(&mut self, values: &[Value<'_>]) -> Result<(), MysqlError> {

@@ -137,6 +137,8 @@ pub trait ResultSink {
     fn read_local_file_chunk(&mut self, _name: &str) -> SqlResult<Option<Vec<u8>>> {
         Err(SqlError::local_infile_disabled())
     }
+    /// Learns whether another result follows each result set that starts from now on.
+    fn set_more_results(&mut self, _has_more: bool) {}
     /// Receives `@@net_read_timeout` and `@@net_write_timeout` before each statement.
     fn set_timeouts(&mut self, _read: Duration, _write: Duration) {}
 }
@@ -240,6 +242,7 @@ impl Session {
         }
         loop {
             if !first.trim().is_empty() {
+                sink.set_more_results(self.has_statement(rest));
                 self.run(first, None, sink)?;
             }
             if rest.trim().is_empty() {
@@ -461,6 +464,13 @@ impl Session {
 
     fn first_statement<'s>(&self, text: &'s str) -> (&'s str, &'s str) {
         split_first_statement(text, || self.context.session.lock().variables.sql_mode())
+    }
+
+    fn has_statement(&self, mut text: &str) -> bool {
+        while text.trim_start().starts_with(';') {
+            (_, text) = self.first_statement(text);
+        }
+        !text.trim().is_empty()
     }
 
     pub(crate) fn schema_view(&self) -> SchemaView {

@@ -222,6 +222,9 @@ impl ResultSink for ClientResultSink<'_> {
     fn set_timeouts(&mut self, read: Duration, write: Duration) {
         self.out.set_timeouts(read, write);
     }
+    fn set_more_results(&mut self, has_more: bool) {
+        self.out.set_more_results(has_more);
+    }
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
         let described: Vec<Column<'_>> =
             columns.iter().map(|meta| column_definition(meta, self.collation)).collect();

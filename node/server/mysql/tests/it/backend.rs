@@ -257,6 +257,7 @@ impl Session {
                 out.ok(&StatementOutcome { affected_rows, ..self.outcome() })
             }
             "call" => {
+                out.set_more_results(true);
                 self.rows(1, 1, out)?;
                 let columns = [column("b", ColumnType::MYSQL_TYPE_LONG)];
                 out.out_parameters(&columns, &[Value::Int(7)], &self.outcome())?;

@@ -168,8 +168,8 @@ fn call_returns_out_parameters_as_its_last_result_set() {
             _ => {}
         }
     }
-    // Both EOF packets carry the MORE_RESULTS and OUT_PARAMETERS flags.
-    assert_eq!(ends, [2, 2 | 8, 2 | 8 | 0x1000, 2 | 8 | 0x1000]);
+    // Both EOF packets of a result carry its MORE_RESULTS and OUT_PARAMETERS flags.
+    assert_eq!(ends, [2 | 8, 2 | 8, 2 | 8 | 0x1000, 2 | 8 | 0x1000]);
     client.ping();
 }
 

@@ -165,6 +165,8 @@ impl Session {
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
+        // The status of the CALL follows its result sets.
+        sink.set_more_results(true);
         let outer_database = self.database().filter(|_| is_in_stored_program());
         let mut runner = ProcedureRunner { session: self, sink, outer_database, called: Vec::new() };
         let outs = interpreter::call(call, values, &mut runner)?;

@@ -7,7 +7,7 @@ use node_coordination::table_locks::{MetadataLockKey, MetadataLockMode};
 use node_error_codes::ER_DATA_OUT_OF_RANGE;
 use node_locks::memory_budget;
 use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
-use node_sql_catalog::plan::StatementPlan;
+use node_sql_catalog::plan::{Statement, StatementPlan};
 use node_sql_catalog::session::retry::RetryBudget;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
@@ -182,6 +182,9 @@ impl Session {
             retained.set(&typed.parameter_contexts, types, version);
         }
         if self.should_forward(&plan.translated.statement)? {
+            if matches!(plan.translated.statement, Statement::CallProcedure(_)) {
+                sink.set_more_results(true);
+            }
             return self.forward(sql, BindValues { forwarded_contexts: &kept, ..values }, sink);
         }
         self.load_fault_rules(sql, &plan)?;

@@ -144,10 +144,17 @@ pub(crate) struct CollectedResults {
     pub(crate) done: Vec<StatementCompletion>,
     /// The remaining chunks of the client's file, last one first.
     pub(crate) file: Vec<Vec<u8>>,
+    has_more: bool,
+    /// For each result set, whether another result was announced at its start.
+    pub(crate) announced_more: Vec<bool>,
 }
 
 impl ResultSink for CollectedResults {
+    fn set_more_results(&mut self, has_more: bool) {
+        self.has_more = has_more;
+    }
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
+        self.announced_more.push(self.has_more);
         self.columns = columns.to_vec();
         Ok(())
     }

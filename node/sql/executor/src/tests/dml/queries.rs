@@ -24,6 +24,21 @@ fn results_have_types_and_origins() {
 }
 
 #[test]
+fn result_set_says_at_its_start_whether_another_result_follows() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE PROCEDURE p() BEGIN SELECT 1; SELECT 2; END");
+    for (sql, expected) in [
+        ("CALL p()", &[true, true][..]),
+        ("PREPARE s FROM 'CALL p()'; EXECUTE s; SELECT 3", &[true, true, false]),
+        ("SELECT 1; SELECT 2; DO 3", &[true, true]),
+        ("SELECT 1; ; -- end", &[false]),
+    ] {
+        assert_eq!(client.run(sql).announced_more, expected, "{sql}");
+    }
+}
+
+#[test]
 fn the_statements_of_issue_are_answered() {
     let server = TestServer::new();
     let mut client = server.client();
