@@ -25,10 +25,15 @@ static TEMPLATE_PART: LazyLock<Regex> = LazyLock::new(|| regex(r"\{\{|\}\}|\{(\w
 static URL_ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
     regex(r"(?i)^((?:[\w-]+:)*[\w+.-]*(?:mysql|mariadb|trilogy)[\w+.:-]*://(?:[^/?]*@)?)[^/?]*")
 });
-static URL_SOCKET: LazyLock<Regex> =
-    LazyLock::new(|| regex(r"([?&](?:unix_socket|socket|socketPath)=)[^&]*"));
+static URL_OPTION: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"([?&](host|port|unix_socket|socket|socketPath)=)[^&]*"));
 /// The address in a data source name of Go's driver.
-static GO_ADDRESS: LazyLock<Regex> = LazyLock::new(|| regex(r"@(?:tcp|unix)\([^)]*\)/"));
+static GO_ADDRESS: LazyLock<Regex> = LazyLock::new(|| regex(r"(^|@)(?:tcp|unix)\([^)]*\)/"));
+/// The start of a data source name of Perl's DBI or of PHP's PDO.
+static DSN_DRIVER: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"(?i)^(?:dbi:(?:mysql|mariadb)(?:\([^)]*\))?:|mysql:(?=\w+=))"));
+const DSN_ADDRESS_KEYS: [&str; 6] =
+    ["host", "hostname", "port", "unix_socket", "mysql_socket", "mariadb_socket"];
 
 /// `NAME=VALUE`, where the value may have placeholders for the parts of the cluster's address.
 #[derive(Clone, Debug)]
@@ -193,14 +198,36 @@ impl TemporaryEnvironment {
     fn redirect_url(&self, text: &str, writer: &Address) -> Option<String> {
         if URL_ADDRESS.is_match(text).ok()? {
             let url = URL_ADDRESS.replace(text, |found: &Captures<'_, str>| format!("{}{writer}", &found[1]));
-            let socket = |found: &Captures<'_, str>| format!("{}{}", &found[1], self.socket);
-            return Some(URL_SOCKET.replace_all(&url, socket).into_owned());
+            let option = |found: &Captures<'_, str>| match &found[2] {
+                "host" => format!("{}{}", &found[1], writer.host),
+                "port" => format!("{}{}", &found[1], writer.port),
+                _ => format!("{}{}", &found[1], self.socket),
+            };
+            return Some(URL_OPTION.replace_all(&url, option).into_owned());
+        }
+        if let Some(driver) = DSN_DRIVER.find(text).ok()? {
+            return Some(format!(
+                "{}{}",
+                driver.as_str(),
+                redirect_dsn_options(&text[driver.end()..], writer)
+            ));
         }
         GO_ADDRESS
             .is_match(text)
             .ok()?
-            .then(|| GO_ADDRESS.replace(text, format!("@tcp({writer})/")).into_owned())
+            .then(|| GO_ADDRESS.replace(text, format!("${{1}}tcp({writer})/")).into_owned())
     }
+}
+
+/// DBI also accepts `database:host:port` and `database@host:port`.
+fn redirect_dsn_options(options: &str, writer: &Address) -> String {
+    let address = format!("host={};port={}", writer.host, writer.port);
+    let kept =
+        options.split([';', ':']).enumerate().filter_map(|(index, option)| match option.split_once('=') {
+            Some((key, _)) => (!DSN_ADDRESS_KEYS.contains(&key.trim())).then_some(option),
+            None => option.split('@').next().filter(|database| index == 0 && !database.is_empty()),
+        });
+    Vec::from_iter(kept.chain([address.as_str()])).join(";")
 }
 
 #[cfg(test)]
@@ -242,12 +269,18 @@ mod tests {
             ),
             ("u:p@tcp(db.example:3306)/x?parseTime=true", "u:p@tcp(127.0.0.1:1)/x?parseTime=true"),
             ("u:p@unix(/var/s)/x", "u:p@tcp(127.0.0.1:1)/x"),
+            ("tcp(db.example)/x", "tcp(127.0.0.1:1)/x"),
+            ("mysql://u@/x?host=db.example&port=2", "mysql://u@127.0.0.1:1/x?host=127.0.0.1&port=1"),
+            ("mysql:host=db.example:2;dbname=x", "mysql:dbname=x;host=127.0.0.1;port=1"),
+            ("DBI:mysql:database=x;mysql_socket=/s", "DBI:mysql:database=x;host=127.0.0.1;port=1"),
+            ("dbi:MariaDB:x@db.example:2", "dbi:MariaDB:x;host=127.0.0.1;port=1"),
         ] {
             let all = variables(&[("ANY", given), ("DATABASE_URL", given)], &[], true);
             assert_eq!([&all["ANY"], &all["DATABASE_URL"]].map(Option::as_deref), [Some(expected); 2]);
         }
-        let others = [("A", "redis://mysql:6379/0"), ("B", "https://example.org/?to=mysql://x")];
-        assert!(!variables(&others, &[], true).keys().any(|name| name == "A" || name == "B"));
+        let others =
+            [("A", "redis://mysql:6379/0"), ("B", "https://example.org/?to=mysql://x"), ("C", "mysql:8.0")];
+        assert!(!variables(&others, &[], true).keys().any(|name| ["A", "B", "C"].contains(&name.as_str())));
     }
 
     #[test]
