@@ -220,7 +220,7 @@ pub struct Session {
 
     /// The session's `performance_schema` thread, if it is instrumented.
     thread: Option<Arc<InstrumentedThread>>,
-    /// What other sessions know about this one, if it has a client.
+    /// What other sessions know about this one, if it has a client or runs an event.
     activity: Option<Arc<test_leftovers::ClientActivity>>,
     /// The client's account and its resource limits.
     limits: Option<(AccountName, AccountPolicy)>,

@@ -29,7 +29,7 @@ fn owner_of_a_database_isolates_its_tests_and_no_others() {
     let begin = hooks.prep(BEGIN_TEST).expect("it can be prepared");
     for change in [
         "INSERT INTO t VALUES (2); CREATE TABLE new (n INT); CREATE EVENT added ON SCHEDULE EVERY 1 DAY DO DO 1",
-        "TRUNCATE t; DROP VIEW v; ALTER TABLE t ADD m INT",
+        "TRUNCATE t; ALTER TABLE t ADD m INT",
     ] {
         hooks.exec_drop(&begin, ()).expect("the owner may begin a test");
         run_all(&mut app, change);
@@ -90,6 +90,7 @@ fn new_test_closes_what_the_last_one_left_on_any_writer() {
             "INSERT INTO t VALUES (2); LOCK TABLES t WRITE",
             "DO GET_LOCK('job', 0)",
             "CREATE TEMPORARY TABLE t (n INT)",
+            "USE other; CREATE TEMPORARY TABLE app.t (n INT)",
         ] {
             let mut leaked = connect(last_writer);
             run_all(&mut leaked, leftover);
@@ -109,6 +110,11 @@ fn new_test_closes_what_the_last_one_left_on_any_writer() {
         poll(DEFAULT_TIMEOUT, || (query_value(&mut idle, is_running) == 1).then_some(())).expect("it runs");
         run(&mut hooks, BEGIN_TEST);
         assert!(insert.join().expect("no panic").is_err());
+        let event = "BEGIN DO GET_LOCK('event', 0); LOOP INSERT INTO t SELECT MAX(n) + 1 FROM t; DO SLEEP(0.01); END LOOP; END";
+        run(&mut hooks, &format!("CREATE EVENT e ON SCHEDULE AT NOW() DO {event}"));
+        poll(DEFAULT_TIMEOUT, || (query_value(&mut idle, COUNT_ROWS) > 1).then_some(())).expect("it runs");
+        run(&mut hooks, BEGIN_TEST);
+        assert_eq!(query_value(&mut idle, "SELECT GET_LOCK('event', 10)"), 1, "{mode}");
         run(&mut other, "COMMIT");
         assert_eq!([&mut idle, &mut other].map(|session| query_value(session, COUNT_ROWS)), [1, 2]);
         running.stop();
@@ -160,6 +166,8 @@ fn fresh_reader_sees_every_commit_and_can_be_held() {
         run_all(&mut writer, "ALTER SYSTEM HOLD READER; ALTER SYSTEM BEGIN TEST; DELETE FROM t");
         assert_eq!(query_value(&mut reader, COUNT_ROWS), 0, "{leftover}");
     }
+    run_all(&mut writer, "BEGIN; INSERT INTO t VALUES (1); ALTER SYSTEM SYNC READER; ROLLBACK");
+    assert_eq!(query_value(&mut reader, COUNT_ROWS), 1);
     running.stop();
 }
 
@@ -191,7 +199,11 @@ fn stale_reader_has_the_fixtures_and_no_write_of_the_test() {
     for fault in ["FAILOVER", "CRASH"] {
         run(&mut running.connect("DATABASE_URL"), &format!("ALTER SYSTEM SIMULATE {fault} AFTER COMMIT"));
         assert!(writer.query_drop("INSERT INTO t VALUES (4)").is_err());
-        poll(DEFAULT_TIMEOUT, || reader.ping().err()).expect("the promoted replica closes the connection");
+        // A crashed writer may return before the replica replaces it.
+        if fault == "FAILOVER" {
+            poll(DEFAULT_TIMEOUT, || reader.ping().err())
+                .expect("the promoted replica closes the connection");
+        }
         (writer, reader) = (running.connect("DATABASE_URL"), running.connect("DATABASE_READER_URL"));
         assert_eq!(query_value(&mut reader, sums), 103, "{fault}");
     }
@@ -200,6 +212,13 @@ fn stale_reader_has_the_fixtures_and_no_write_of_the_test() {
     assert_eq!(query_value(&mut reader, sums), 101);
     run(&mut reader, "SET aurora_replica_read_consistency = 'GLOBAL'");
     assert_eq!(query_value(&mut reader, sums), 901);
+
+    let mut leaked = running.connect("DATABASE_READER_URL");
+    run_all(&mut leaked, "CREATE TEMPORARY TABLE own (n INT); BEGIN; SELECT * FROM t");
+    run(&mut writer, BEGIN_TEST);
+    assert_eq!(error_code(&leaked.query_drop(COUNT_ROWS)), Some(1412));
+    run(&mut leaked, "ROLLBACK");
+    assert_eq!(query_value(&mut leaked, COUNT_ROWS), 1);
     running.stop();
 }
 

@@ -60,6 +60,7 @@ impl SessionManager {
             return Err(SqlError::database_denied(definer.grantee(), &event.database));
         }
         session.use_database(&event.database)?;
+        session.activity = Some(self.background.clients.register(&session));
         let set = format!(
             "SET sql_mode = {}, time_zone = {}",
             quote_string(&event.sql_mode),

@@ -112,7 +112,7 @@ impl SessionManager {
         self.instance.usage.open_connection(&account_name, &rules)?;
         session.limits = Some((account_name, rules));
         session.faults = SessionFaults::for_client(&self.instance);
-        session.activity = Some(self.background.clients.register(&session.context));
+        session.activity = Some(self.background.clients.register(&session));
         if let Some(database) = database {
             session.use_database(database)?;
         }

@@ -37,6 +37,10 @@ impl Session {
         if !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
+        // Some of these steps copy the database, which is DDL, so all of them commit.
+        if !matches!(step, TestStep::Begin | TestStep::End) {
+            self.commit()?;
+        }
         let has_replica = !instance.host.multi_master() && instance.host.replicas().len() > 1;
         match step {
             TestStep::SaveBaseline => self.save_baseline(database)?,
@@ -74,6 +78,10 @@ impl Session {
         self.release_own_leftovers()?;
         // A hanging statement continues when its rule ends, and may then commit.
         self.end_test_rules(database)?;
+        // An event that is dropped only after the reset could start once more.
+        if has_baseline && self.schema_view().events()?.iter().any(|event| event.database == database) {
+            self.with_ddl_executor(|executor| executor.drop_new_events(database))?;
+        }
         let has_closed = self.close_leftovers(database)?;
         if has_baseline {
             self.copy_database(&baseline, database)?;
@@ -83,7 +91,7 @@ impl Session {
         if self.context.instance.reader == ReaderKind::Stale {
             self.copy_database(database, &TestCopy::Reader.name(database))?;
         }
-        self.with_ddl_executor(|executor| executor.record_new_test(database))?;
+        self.with_ddl_executor(|executor| executor.record_reader_change(database, None))?;
         if has_closed {
             let text = "Connections were closed, because an earlier test left a transaction or lock open";
             self.context.session.lock().warn(WarningLevel::Warning, ER_UNKNOWN_ERROR, text);

@@ -1,5 +1,5 @@
 //! Finds and closes the connections that a test has left with a transaction, a lock, a temporary table or a running
-//! statement. An idle connection without any of these stays open, so that a pool can serve all tests.
+//! statement, and stops its running events. Other connections stay open, so that a pool can serve all tests.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +10,10 @@ use node_coordination::cluster_locks::{KillOutcome, KillRequest};
 use node_coordination::table_locks::MetadataLockKey;
 use node_locks::{Mutex, runtime};
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::{SessionContext, SessionState};
+use node_sql_catalog::context::{SessionKind, SessionState};
 
-use super::SessionManager;
 use super::kill::is_permitted;
+use super::{Session, SessionInterrupt, SessionManager};
 
 /// How long a running statement may take to finish. It may belong to a background job of the application.
 const STATEMENT_GRACE: Duration = Duration::from_secs(1);
@@ -21,11 +21,13 @@ const STATEMENT_GRACE: Duration = Duration::from_secs(1);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// What other threads can see of a client's session. It ends with the session.
+/// What other threads can see of the session of a client or an event. It ends with the session.
 pub(super) struct ClientActivity {
     state: Arc<Mutex<SessionState>>,
     /// Whether the last statement has left a transaction or table locks.
     is_holding: AtomicBool,
+    /// Stops an event, which has no connection to close.
+    event: Option<Arc<SessionInterrupt>>,
 }
 
 impl ClientActivity {
@@ -38,8 +40,11 @@ impl ClientActivity {
 pub(super) struct ClientSessions(Mutex<Vec<Weak<ClientActivity>>>);
 
 impl ClientSessions {
-    pub(super) fn register(&self, context: &SessionContext) -> Arc<ClientActivity> {
-        let activity = Arc::new(ClientActivity { state: context.session.clone(), is_holding: false.into() });
+    pub(super) fn register(&self, session: &Session) -> Arc<ClientActivity> {
+        let state = session.context.session.clone();
+        let is_event = state.lock().kind == SessionKind::Event;
+        let event = is_event.then(|| session.interrupt());
+        let activity = Arc::new(ClientActivity { state, is_holding: false.into(), event });
         let mut all = self.0.lock();
         if all.len() == all.capacity() {
             all.retain(|other| other.strong_count() > 0);
@@ -56,7 +61,7 @@ struct Leftover {
 }
 
 impl SessionManager {
-    /// Returns the busy sessions that have the database as their default, or a lock on one of its tables.
+    /// Returns the busy sessions that have the database as their default, or a lock or temporary table in it.
     fn find_leftovers(&self, database: &str, own_connection: u64) -> Vec<Leftover> {
         // If the tables cannot be read, the reset fails too.
         let tables = self.catalog().all_tables(database).unwrap_or_default();
@@ -70,17 +75,18 @@ impl SessionManager {
             let state = activity.state.lock();
             let (connection, is_in_database) =
                 (state.connection_id, state.database.as_deref() == Some(database));
-            let (is_other_client, has_temporary_tables, cluster_locks) = (
-                state.is_users_client() && connection != own_connection,
-                !state.temporary_tables.is_empty(),
+            let is_event = activity.event.is_some();
+            let (is_other_client, has_temporary_table, cluster_locks) = (
+                is_event || state.is_users_client() && connection != own_connection,
+                state.temporary_tables.keys().any(|(name, _)| name == database),
                 state.cluster_locks.clone(),
             );
             drop(state);
-            let is_running = processes.iter().any(|it| it.id == connection && it.command != "Sleep");
-            let has_table =
-                locks.iter().any(|(key, _, holder, _)| *holder == connection && keys.contains(key));
+            let is_running =
+                is_event || processes.iter().any(|it| it.id == connection && it.command != "Sleep");
+            let has_table = has_temporary_table
+                || locks.iter().any(|(key, _, holder, _)| *holder == connection && keys.contains(key));
             let is_busy = is_running
-                || has_temporary_tables
                 || activity.is_holding.load(Ordering::Relaxed)
                 || self.instance.named_locks.is_holder(connection, &cluster_locks);
             (is_other_client && (has_table || is_in_database && is_busy)).then_some(Leftover {
@@ -105,7 +111,10 @@ impl SessionManager {
                 if !is_permitted(&request, &self.instance, &self.catalog()) {
                     return KillOutcome::Denied;
                 }
-                self.instance.host.kill(leftover.connection, true);
+                match leftover.session.upgrade().and_then(|it| it.event.clone()) {
+                    Some(event) => event.interrupt(),
+                    None => _ = self.instance.host.kill(leftover.connection, true),
+                }
                 closed.push(leftover);
             }
             if !leftovers.is_empty() {

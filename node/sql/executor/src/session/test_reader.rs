@@ -1,8 +1,9 @@
 //! A replica's part in the isolation of tests. It acts when a statement arrives, so the writer need not reach it.
 
+use node_error_codes::ER_TABLE_DEF_CHANGED;
 use node_sql_catalog::context::ReaderKind;
 use node_sql_catalog::plan::Statement;
-use node_sql_types::error::SqlResult;
+use node_sql_types::error::{SqlError, SqlResult};
 use node_store_api::row_store::{ReadMode, StoreTxn};
 
 use super::Session;
@@ -24,10 +25,15 @@ impl Session {
                 Ok(earlier.unwrap_or_default().reader_version != view.test_state(database)?.reader_version)
             };
             self.background.stale_views.remove_if(database, is_outdated)?;
-            // A session with temporary tables may have changed them in its transaction.
-            if self.transaction.catalog_at_begin != self.catalog_at_plan && !self.has_local_tables() {
+            if self.transaction.catalog_at_begin != self.catalog_at_plan {
+                let has_local_tables = self.has_local_tables();
                 let txn = &mut self.slot.lock().txn;
                 if txn.as_mut().map_or(Ok(false), |txn| is_outdated(&mut **txn))? {
+                    // The transaction may have changed temporary tables, which a new one would lose.
+                    if has_local_tables {
+                        let text = "The transaction's snapshot is from an earlier test. Roll it back";
+                        return Err(SqlError::new(ER_TABLE_DEF_CHANGED, text));
+                    }
                     *txn = None;
                     self.transaction.forget_savepoint_positions();
                 }

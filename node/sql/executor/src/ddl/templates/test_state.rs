@@ -2,9 +2,11 @@
 
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::upper_hex;
 use node_store_api::row_store::ReadMode;
 use node_tables::catalog_rows::{database_key, decode, encode_with_format, events_range, scan_all};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use super::StoredDatabase;
 use crate::ddl::DdlExecutor;
@@ -23,15 +25,15 @@ pub(crate) enum TestCopy {
 
 impl TestCopy {
     pub(crate) fn name(self, database: &str) -> String {
-        let name = match self {
-            Self::Baseline => format!("borealis_baseline_{database}"),
-            Self::Reader => format!("borealis_reader_{database}"),
+        let prefix = match self {
+            Self::Baseline => "borealis_baseline",
+            Self::Reader => "borealis_reader",
         };
-        if name.chars().count() <= NAME_CHARS_MAX {
-            return name;
+        if prefix.len() + database.chars().count() < NAME_CHARS_MAX {
+            return format!("{prefix}_{database}");
         }
-        let suffix = format!("_{:08x}", crc32fast::hash(database.as_bytes()));
-        name.chars().take(NAME_CHARS_MAX - suffix.len()).chain(suffix.chars()).collect()
+        // The other separator keeps it apart from every short name.
+        format!("{prefix}-{}", upper_hex(&Sha256::digest(database)[..16]).to_lowercase())
     }
 }
 
@@ -55,11 +57,10 @@ impl DdlExecutor<'_> {
         })
     }
 
-    /// Drops the events that the baseline does not have, and makes the reader forget the previous test.
-    pub(crate) fn record_new_test(&mut self, database: &str) -> SqlResult<()> {
+    /// Drops the events that the baseline does not have.
+    pub(crate) fn drop_new_events(&mut self, database: &str) -> SqlResult<()> {
         self.change_test_state(database, |state, events| {
             events.retain(|event| state.baseline_events.contains(&event.name));
-            (state.reader_version, state.is_reader_held) = (node_locks::runtime::random_u64(), None);
         })
     }
 
@@ -91,5 +92,20 @@ impl DdlExecutor<'_> {
             let row = encode_with_format(stored.definition.format_version(), 1, &stored)?;
             Ok(txn.put(database_key(database), row)?)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_name_has_a_copy_that_no_other_name_has() {
+        let long = TestCopy::Baseline.name(&"x".repeat(47));
+        let suffix = &long["borealis_baseline_".len()..];
+        for other in [suffix, &"x".repeat(46), &"x".repeat(64)] {
+            let copy = TestCopy::Baseline.name(other);
+            assert!(copy != long && copy.len() <= NAME_CHARS_MAX, "{copy}");
+        }
     }
 }
