@@ -54,7 +54,7 @@ pub struct TestOptions {
     /// Start no scenario after this time. The report lists the skipped ones. Default: 560 for a server.
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u32).range(1..))]
     time_limit: Option<u32>,
-    /// Accept that --time-limit skips scenarios, or that some writing requests are untested. Otherwise, a test without findings then exits with 3.
+    /// Accept that a limit skips scenarios, or that some writing requests are untested. Otherwise, a test without findings then exits with 3.
     #[arg(long)]
     pub(crate) allow_untested: bool,
     /// How long the program may take to recover from a fault or to give up a hung connection.

@@ -145,8 +145,8 @@ impl<'a> Report<'a> {
         self.scenarios.iter().filter(|result| matches(result)).count()
     }
 
-    fn count_out_of_time(&self) -> usize {
-        self.count(|result| result.verdict.skip_reason() == Some(SkipReason::OutOfTime))
+    fn count_skipped(&self, reason: SkipReason) -> usize {
+        self.count(|result| result.verdict.skip_reason() == Some(reason))
     }
 
     fn print_summary(&self) {
@@ -168,7 +168,7 @@ impl<'a> Report<'a> {
                 "Errors whose data cannot be judged",
                 self.count(|it| it.outcome == Outcome::Error && !it.judged),
             ),
-            ("Skipped because of --time-limit", self.count_out_of_time()),
+            ("Skipped because of --time-limit", self.count_skipped(SkipReason::OutOfTime)),
         ] {
             if count > 0 {
                 self.print(&format!("{text}: {count}"));
@@ -203,7 +203,13 @@ impl<'a> Report<'a> {
             }
             // The coverage knows which skipped scenarios have passed in an earlier test.
             Some(server) => server.coverage.is_incomplete().then_some("some writing requests are untested"),
-            None => (self.count_out_of_time() > 0).then_some("--time-limit has skipped some scenarios"),
+            None if self.count_skipped(SkipReason::OutOfTime) > 0 => {
+                Some("--time-limit has skipped some scenarios")
+            }
+            None if self.count_skipped(SkipReason::TooManyTransactions) > 0 => {
+                Some("--max-transactions has skipped some scenarios")
+            }
+            None => None,
         };
         reason.map(TestError::Incomplete)
     }

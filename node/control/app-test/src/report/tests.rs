@@ -169,7 +169,7 @@ fn untested_writing_request_has_its_own_exit_code() {
 }
 
 #[test]
-fn scenario_that_the_time_limit_skips_is_no_success() {
+fn scenario_that_a_limit_skips_is_no_success() {
     let (passed, skipped) = (label(LostCommit, "a", [""; 3]), label(LostCommit, "b", [""; 3]));
     let exit_code = |words: &[&str], reason: SkipReason| {
         let options = options(words);
@@ -181,6 +181,7 @@ fn scenario_that_the_time_limit_skips_is_no_success() {
     };
     assert_eq!(exit_code(&[], SkipReason::OutOfTime), 3);
     assert_eq!(exit_code(&["--allow-untested"], SkipReason::OutOfTime), 0);
+    assert_eq!(exit_code(&[], SkipReason::TooManyTransactions), 3);
     assert_eq!(exit_code(&[], SkipReason::NoThreads), 0);
     let selection = ["--serve", "server", "--only", &passed.id, "--only", &skipped.id];
     assert_eq!(exit_code(&selection, SkipReason::OutOfTime), 3);
