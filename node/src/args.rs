@@ -151,7 +151,7 @@ pub(crate) struct StorageArgs {
     /// Take the storage node's number from the end of the host name (3 for shop-storage-3).
     #[arg(long, conflicts_with = "id")]
     pub(crate) id_from_hostname: bool,
-    /// Number of storage nodes in the volume: 3 or 6.
+    /// Number of storage nodes in the volume: 3 or 6, or 1 for a temporary cluster.
     #[arg(long, value_name = "N", default_value_t = 6)]
     pub(crate) nodes: u8,
     /// Addresses of all storage nodes of the volume, including this one, ordered by number.

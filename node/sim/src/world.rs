@@ -42,7 +42,7 @@ const FAULT_TICK_INTERVAL: Micros = 20 * MS;
 
 #[derive(Clone, Copy, Debug)]
 pub struct SimConfig {
-    /// Number of storage nodes: 3 or 6.
+    /// Number of storage nodes: 1, 3 or 6.
     pub nodes: usize,
     pub instances: usize,
     pub mode: ClusterMode,

@@ -406,6 +406,9 @@ pub(crate) struct UpArgs {
     /// Make the console read-only: no fault injection and no SQL.
     #[arg(long, help_heading = "Console options")]
     pub(crate) read_only: bool,
+    /// Keep one copy of the data, whatever the manifest says. Only a temporary cluster may, because it never starts again.
+    #[arg(long, hide = true)]
+    pub(crate) one_storage_node: bool,
     /// Path of a Unix socket that leads to the writer.
     #[arg(long, hide = true, value_name = "PATH")]
     pub(crate) socket: Option<PathBuf>,

@@ -256,6 +256,7 @@ impl Configuration<'_> {
             no_console: false,
             read_only: false,
             socket: None,
+            one_storage_node: false,
             detach: false,
             cache_bytes: None,
             partitionable: false,

@@ -113,7 +113,11 @@ fn run_as_reaper(
     let fixture = Fixture::read(options, check)?;
     let manifest = run_manifest(&fixture)?;
     directories.remove_abandoned();
-    let parent = directories.choose_parent(manifest.spec.storage.nodes);
+    let parent = directories.choose_parent(if fixture.has_one_storage_node() {
+        1
+    } else {
+        manifest.spec.storage.nodes
+    });
 
     let runner = ProgramRunner::start(signals)?;
     let processes = Processes::new()?;

@@ -117,6 +117,9 @@ impl<'a> ClusterLauncher<'a> {
         up.args(["--user", self.fixture.image.administrator(), "--data-dir"])
             .arg(layout.root())
             .args(up_options);
+        if self.fixture.has_one_storage_node() {
+            up.arg("--one-storage-node");
+        }
         let own_socket = layout.root().join(MYSQL_SOCKET);
         let socket = ClusterSocket::new(&own_socket, self.fixture.options.socket.as_ref())?;
         if self.has_socket && SocketAddr::from_pathname(&own_socket).is_ok() {

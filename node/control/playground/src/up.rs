@@ -53,7 +53,10 @@ pub(crate) fn up(
     {
         return Ok(());
     }
-    let (accepted, layout) = read_manifest(args, data_dir, cluster)?;
+    let (mut accepted, layout) = read_manifest(args, data_dir, cluster)?;
+    if args.one_storage_node {
+        accepted.cluster.storage_nodes = 1;
+    }
     let has_siblings =
         cluster.is_none() && !args.supervise && layout == cluster_registry::default_cluster(&layout.top())?;
     let stopped_siblings = if has_siblings { siblings::stopped(&layout)? } else { Vec::new() };

@@ -29,15 +29,17 @@ pub struct Quorum {
 
 /// The error for an unsupported number of storage nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a volume has 3 or 6 storage nodes, not {nodes}")]
+#[error("a volume has 1, 3 or 6 storage nodes, not {nodes}")]
 pub struct QuorumError {
     pub nodes: usize,
 }
 
 impl Quorum {
-    /// Returns the quorums for a volume of `nodes` storage nodes, which must be 3 or 6.
+    /// Returns the quorums for a volume of `nodes` storage nodes, which must be 1, 3 or 6. One node tolerates no
+    /// failure, and serves only temporary clusters.
     pub fn new(nodes: usize, mode: ClusterMode) -> Result<Quorum, QuorumError> {
         let (write, fast_multi) = match nodes {
+            1 => (1, 1),
             3 => (2, 3),
             6 => (4, 5),
             _ => return Err(QuorumError { nodes }),

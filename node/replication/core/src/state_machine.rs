@@ -227,6 +227,8 @@ pub struct StorageStateMachine {
     write_error: Option<String>,
     space: DiskSpaceState,
     purge_peers: PeerPurgeStatuses,
+    /// For the only node of a volume, the time of the work that its peers' statuses would otherwise start.
+    maintenance_due: Option<Millis>,
     log: LogBuffer,
     /// Decided transactions that are not in the log yet. `logged` holds those that are logged but not yet
     /// passed to the row store.
@@ -256,6 +258,7 @@ impl StorageStateMachine {
             write_error: None,
             space: DiskSpaceState::default(),
             purge_peers: PeerPurgeStatuses::new(acceptor.quorum.nodes()),
+            maintenance_due: (acceptor.quorum.nodes() == 1).then_some(0),
             log: LogBuffer { segments: segments.into_iter().collect(), ..LogBuffer::default() },
             unlogged: Vec::new(),
             logged: Vec::new(),
@@ -329,6 +332,7 @@ impl StorageStateMachine {
     pub fn end_batch(&mut self, node: &mut dyn StorageNodeAccess, out: &mut Vec<StorageAction>) {
         self.with_readmission(node, out, Readmission::tick);
         self.poll_checkpoints(out);
+        self.maintain_without_peers(node, out);
         out.extend(self.next_formation_step());
         if let Some(leave) = self.leave_if_required() {
             return out.push(leave);
@@ -360,7 +364,12 @@ impl StorageStateMachine {
     /// Returns when the next batch must run even if no message arrives.
     pub fn next_deadline(&self) -> Option<Millis> {
         let ticks = self.join.is_some() || !self.checkpoints.is_idle();
-        self.log.due().into_iter().chain(ticks.then_some(self.now + readmission::TICK_MS)).min()
+        self.log
+            .due()
+            .into_iter()
+            .chain(ticks.then_some(self.now + readmission::TICK_MS))
+            .chain(self.maintenance_due)
+            .min()
     }
     /// Writes the pending records before the node stops.
     pub fn stop(&mut self, out: &mut Vec<StorageAction>) {

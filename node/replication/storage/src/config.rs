@@ -20,7 +20,7 @@ pub struct StorageConfig {
     pub cluster: String,
     /// Whether the volume is single-master or multi-master.
     pub mode: ClusterMode,
-    /// `host:port` of all 3 or 6 storage nodes, indexed by ID. This node's own entry is unused. Names are
+    /// `host:port` of all storage nodes, indexed by ID. This node's own entry is unused. Names are
     /// resolved for every connection.
     pub peers: Vec<String>,
     pub data_dir: PathBuf,

@@ -210,6 +210,7 @@ impl SharedDriver {
     /// Runs the batches of the `storage` thread until the inbox is stopped and empty.
     pub(crate) fn run(&self, shared: &StorageContext) -> Result<(), DriverError> {
         let mut batch = Vec::new();
+        shared.inbox.push_without_waking(DriverInput::Start);
         while shared.inbox.wait_for_batch(&mut batch) {
             self.run_batches(shared, &mut batch)?;
         }
@@ -353,6 +354,7 @@ impl StorageDriver {
                 }
             }
             DriverInput::PeerDown(peer) => state_machine.peer_down(peer, node, actions),
+            DriverInput::Start => {}
             DriverInput::ReadWaiting => state_machine.expedite_log(),
             DriverInput::PayloadProgress { record, upto } => {
                 state_machine.on_fragment_stored(record, upto, node, actions)

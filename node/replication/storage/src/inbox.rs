@@ -23,6 +23,8 @@ const INBOX_BYTES_MAX: usize = 64 << 20;
 
 /// An input for the driver.
 pub(crate) enum DriverInput {
+    /// Causes the first batch, which sets the timers. A node without peers would otherwise never run one.
+    Start,
     /// Requests from one connection, in order.
     Requests { connection: Arc<Connection>, requests: Vec<Request> },
     /// Replies from another storage node.

@@ -63,7 +63,7 @@ pub struct InstanceConfig {
     /// The promotion tier, 0 to 15.
     pub tier: u8,
     pub mode: ClusterMode,
-    /// Addresses of the storage nodes, by number; 3 or 6.
+    /// Addresses of the storage nodes, by number.
     pub storage: Vec<String>,
     pub zone: Option<String>,
     /// Listen address for the MySQL protocol. Port 0 picks a free port.

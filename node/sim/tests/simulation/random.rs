@@ -17,13 +17,21 @@ struct SeedResults {
     last_progress_at: Instant,
 }
 
+/// Every fifth seed also runs on one storage node, as a temporary cluster has.
+fn run_seed(seed: u64, trace: bool) -> SimReport {
+    let setup = SimConfig { trace, ..SimConfig::random(seed) };
+    let mut report = Simulation::new(seed, setup).run();
+    if seed.is_multiple_of(5) {
+        report += Simulation::new(seed, SimConfig { nodes: 1, trace, ..SimConfig::random(seed) }).run();
+    }
+    report
+}
+
 #[test]
 fn acknowledged_writes_survive_and_rejected_writes_never_appear() {
     if let Some(seed) = number("SEED") {
-        let mut setup = SimConfig::random(seed);
-        setup.trace = number("SIM_TRACE").is_some();
-        println!("{setup:#?}");
-        let report = Simulation::new(seed, setup).run();
+        println!("{:#?}", SimConfig::random(seed));
+        let report = run_seed(seed, number("SIM_TRACE").is_some());
         println!("seed {seed}: {report:?}");
         return;
     }
@@ -43,8 +51,7 @@ fn acknowledged_writes_survive_and_rejected_writes_never_appear() {
                 return;
             }
             let seed = first + done;
-            let result =
-                catch_unwind(AssertUnwindSafe(|| Simulation::new(seed, SimConfig::random(seed)).run()));
+            let result = catch_unwind(AssertUnwindSafe(|| run_seed(seed, false)));
             let mut tally = tally.lock().expect("the mutex is not poisoned");
             match result {
                 Ok(report) => tally.total += report,

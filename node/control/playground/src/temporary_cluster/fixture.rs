@@ -58,6 +58,11 @@ impl Fixture {
         Ok(Self { options, source, setup, image, password, check })
     }
 
+    /// The data ends with the command, so more copies protect nothing. A manifest may be meant to test their failures.
+    pub(crate) fn has_one_storage_node(&self) -> bool {
+        self.options.file.is_none()
+    }
+
     /// Returns the mode of the project file, or else of the manifest.
     pub(crate) fn mode(&self) -> ClusterMode {
         self.options.mode.map_or(self.source.cluster.mode, ClusterMode::from)

@@ -3,12 +3,19 @@
 use super::{StorageAction, StorageLogEvent, StorageNodeAccess, StorageStateMachine};
 use crate::acceptor;
 use crate::catch_up;
+use crate::coordinator::Millis;
 use crate::ids::{BulkPayloadId, StorageId};
 use crate::invariants::assert_invariant;
 use crate::membership::{self, DiskGeneration};
+use crate::purge::PurgeStage;
 use crate::read_index;
 use crate::readmission::{self, FullCopyStartState, Readmission, ReadmissionContext};
 use crate::wire::{Membership, Reply, Request};
+
+/// The intervals of a node without peers: while it forms the volume, until it purges, and afterwards.
+const FORMING_INTERVAL_MS: Millis = 2;
+const ACTIVATING_INTERVAL_MS: Millis = 200;
+const IDLE_INTERVAL_MS: Millis = 3_000;
 
 impl StorageStateMachine {
     /// Handles a reply from another storage node, or its announcement that a disk was replaced.
@@ -32,11 +39,7 @@ impl StorageStateMachine {
             }
             Reply::StatusIs { membership, settled, durable, closures, writer_slots: _ } => {
                 self.catch_up.on_peer_status(peer, membership, settled, durable);
-                if let Some(everywhere) = self.catch_up.durable_on_all_nodes(&self.durable)
-                    && self.is_member()
-                {
-                    self.acceptor.ordering.forget_old_epochs(&everywhere);
-                }
+                self.forget_durable_epochs();
                 if let (Membership::Member(own), Membership::Member(peer_volume)) =
                     (self.disk.membership, membership)
                     && own != peer_volume
@@ -78,6 +81,30 @@ impl StorageStateMachine {
                 self.catch_up.on_payload_request_failed(peer);
             }
             _ => {}
+        }
+    }
+    fn forget_durable_epochs(&mut self) {
+        if let Some(everywhere) = self.catch_up.durable_on_all_nodes(&self.durable)
+            && self.is_member()
+        {
+            self.acceptor.ordering.forget_old_epochs(&everywhere);
+        }
+    }
+    /// If this is the volume's only node, does at intervals what other nodes do when a peer reports its status.
+    pub(super) fn maintain_without_peers(
+        &mut self,
+        node: &mut dyn StorageNodeAccess,
+        out: &mut Vec<StorageAction>,
+    ) {
+        if self.maintenance_due.is_some_and(|due| due <= self.now) {
+            self.forget_durable_epochs();
+            self.advance_purge_stage(node, out);
+            let interval = match self.purge_status().stage {
+                _ if !self.is_member() => FORMING_INTERVAL_MS,
+                PurgeStage::Inactive | PurgeStage::Prepared => ACTIVATING_INTERVAL_MS,
+                PurgeStage::Active => IDLE_INTERVAL_MS,
+            };
+            self.maintenance_due = Some(self.now + interval);
         }
     }
     /// Handles the loss of the connection to another storage node.

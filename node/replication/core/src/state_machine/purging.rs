@@ -45,6 +45,9 @@ impl StorageStateMachine {
         out: &mut Vec<StorageAction>,
     ) {
         self.purge_peers.set(peer, Some(status));
+        self.advance_purge_stage(node, out);
+    }
+    pub(super) fn advance_purge_stage(&self, node: &mut dyn StorageNodeAccess, out: &mut Vec<StorageAction>) {
         // Starting only the storage nodes does not change the format of their disks.
         let has_instances = |instances: &mut ConnectedInstances| instances.has_instances();
         if let Some(stage) = self.purge_peers.next_stage(&self.purge_status())
