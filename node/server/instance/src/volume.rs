@@ -6,7 +6,8 @@
 //! to the storage nodes and [`direct_links`] those to the other instances,
 //! [`group_commit`] batches commits, and [`write_trace`] records how a single commit is decided.
 //!
-//! The thread drains its queues in one pass, so that proposals, votes and decisions are sent in batches.
+//! The thread drains its queues in one pass, so that proposals, votes and decisions are sent in batches. A session that
+//! commits alone does this work itself ([`shared_runtime`]).
 
 mod apply_delay;
 mod direct_connections;
@@ -17,6 +18,7 @@ mod group_commit;
 mod id_announcements;
 mod links;
 mod quorum_loss_logger;
+mod shared_runtime;
 mod write_trace;
 
 use std::sync::Arc;
@@ -37,6 +39,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::simulated_delays::{SharedSimulatedDelays, SimulatedDelays};
 use crate::stats::LatencyHistogram;
 use id_announcements::IdAnnouncements;
+use shared_runtime::SharedRuntime;
 use write_trace::WriteTraceRegistry;
 
 pub(crate) use faults::DiskFaults;
@@ -70,11 +73,18 @@ pub struct VolumeCounters {
     pub commit_latency: LatencyHistogram,
 }
 
+/// Where a session waits for the outcome of its commit.
+enum CommitWaiter {
+    Thread(SyncSender<Result<TxnId, CommitError>>),
+    /// The session runs the volume's tasks meanwhile.
+    Runtime(oneshot::Sender<Result<TxnId, CommitError>>),
+}
+
 /// The channel types on which sessions wait for the volume thread's responses.
 struct SessionChannels;
 
 impl ReplyHandleTypes for SessionChannels {
-    type Commit = SyncSender<Result<TxnId, CommitError>>;
+    type Commit = CommitWaiter;
     type ReadIndex = SyncSender<Result<VersionVector, String>>;
     type BlockRead = SyncSender<Result<Vec<RowBlock>, String>>;
     type StepDown = SyncSender<()>;
@@ -82,6 +92,7 @@ impl ReplyHandleTypes for SessionChannels {
 
 /// State shared between the volume thread and the SQL threads.
 struct VolumeSharedState {
+    runtime: SharedRuntime,
     counters: VolumeCounters,
     traces: WriteTraceRegistry,
     id_announcements: IdAnnouncements,
@@ -110,6 +121,8 @@ pub struct VolumeHandle {
     requests: mpsc::UnboundedSender<SessionRequest<SessionChannels>>,
     status: watch::Receiver<VolumeStatus>,
     shared: Arc<VolumeSharedState>,
+    /// In multi-master mode, the other writers' commits wait for this instance, so its thread must always be ready.
+    is_single_master: bool,
     /// Simulated storage node faults, which affect only this instance.
     pub(crate) disk_faults: DiskFaults,
     /// Number of storage nodes.
@@ -163,6 +176,7 @@ impl VolumeHandle {
     pub fn announce_successor(&self, me: bool) {
         // If the thread has exited, this instance cannot become the writer anyway.
         let _ = self.requests.send(SessionRequest::Successor { me });
+        self.shared.runtime.wake_thread();
     }
     fn wait_for_read_index(
         &self,
@@ -192,6 +206,7 @@ impl VolumeHandle {
         let (requester, response) = sync_channel(1);
         // If the thread has exited, the sender is dropped here and the receiver gets an error.
         let _ = self.requests.send(build(requester));
+        self.shared.runtime.wake_thread();
         response
     }
 }
@@ -237,11 +252,26 @@ impl Volume for VolumeHandle {
         }
         // No timeout here: the volume thread enforces the commit timeout, and extends it while the upload of
         // a large transaction makes progress.
-        let response = self.send_request(|requester| SessionRequest::Commit(proposal, requester)).recv();
-        if matches!(response, Ok(Ok(_))) {
+        let commit = self.shared.runtime.begin_commit(self.is_single_master && proposal.bulk.is_none());
+        let response = match commit.runtime() {
+            Some(runtime) => {
+                let (requester, response) = oneshot::channel();
+                let request = SessionRequest::Commit(proposal, CommitWaiter::Runtime(requester));
+                runtime.block_on(async {
+                    // Inside the runtime, waking the driver's task needs no system call.
+                    let _ = self.requests.send(request);
+                    response.await.ok()
+                })
+            }
+            None => {
+                let request = |requester| SessionRequest::Commit(proposal, CommitWaiter::Thread(requester));
+                self.send_request(request).recv().ok()
+            }
+        };
+        if matches!(response, Some(Ok(_))) {
             self.shared.counters.commit_latency.record(begun.elapsed(), 1);
         }
-        response.unwrap_or_else(|_| Err(CommitError::Unknown("the instance is stopping".into())))
+        response.unwrap_or_else(|| Err(CommitError::Unknown("the instance is stopping".into())))
     }
     fn count_merged_commits(&self, count: usize, latency: Duration) {
         let (counters, count) = (&self.shared.counters, count as u64);

@@ -5,13 +5,14 @@
 //! are sent at its end, in one frame per node or instance.
 
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
+use futures::FutureExt;
 use node_core::coordinator::{Millis, Proposal};
 use node_core::ids::{Incarnation, StorageId, TxnOutcome, WriterSlot};
 use node_core::instance::{
@@ -36,8 +37,9 @@ use super::group_commit::GroupCommit;
 use super::id_announcements::IdAnnouncements;
 use super::links::{EVENTS_MAX, StorageLinkConfig, StorageLinkEvent, maintain_link};
 use super::quorum_loss_logger::QuorumLossLogger;
+use super::shared_runtime::SharedRuntime;
 use super::write_trace::{WriteTraceRegistry, WriteTracer};
-use super::{READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
+use super::{CommitWaiter, READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
 use crate::role::InstanceConfig;
 use crate::simulated_delays::SharedSimulatedDelays;
 
@@ -100,7 +102,9 @@ pub fn start(
 ) -> std::io::Result<(Arc<VolumeHandle>, std::thread::JoinHandle<()>)> {
     let (request_sender, requests) = mpsc::unbounded_channel();
     let (status, status_out) = watch::channel(instance::VolumeStatus::default());
+    let runtime = Arc::new(tokio::runtime::Builder::new_current_thread().enable_all().build()?);
     let shared = Arc::new(VolumeSharedState {
+        runtime: SharedRuntime::new(&runtime),
         counters: VolumeCounters::default(),
         traces: WriteTraceRegistry::default(),
         id_announcements: IdAnnouncements::default(),
@@ -116,10 +120,10 @@ pub fn start(
         requests: request_sender,
         status: status_out,
         shared: shared.clone(),
+        is_single_master: config.mode == ClusterMode::SingleMaster,
         disk_faults: DiskFaults::default(),
         nodes: config.storage.len(),
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let milliseconds = |time: Duration| Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX);
     let machine = instance::StateMachineConfig {
         incarnation,
@@ -164,11 +168,15 @@ pub fn start(
         engine,
     };
     let thread = std::thread::Builder::new().name("volume".to_owned());
+    let shared = driver.shared.clone();
     let run = move || {
-        // Without this thread, sessions would read under leases that nothing revokes, and the exit would look clean.
-        if catch_unwind(AssertUnwindSafe(|| runtime.block_on(driver.run_loop(links)))).is_err() {
-            std::process::abort();
-        }
+        let task = runtime.spawn(async {
+            // Without the driver, sessions would read under leases that nothing revokes, and the exit would look clean.
+            if AssertUnwindSafe(driver.run_loop(links)).catch_unwind().await.is_err() {
+                std::process::abort();
+            }
+        });
+        shared.runtime.run(&runtime, task);
     };
     Ok((Arc::new(handle), thread.spawn(run)?))
 }
@@ -480,7 +488,10 @@ impl VolumeDriver {
                 if result.is_ok() {
                     self.shared.counters.committed.fetch_add(1, Ordering::Relaxed);
                 }
-                drop(session.send(result));
+                match session {
+                    CommitWaiter::Thread(session) => drop(session.send(result)),
+                    CommitWaiter::Runtime(session) => drop(session.send(result)),
+                }
             }
             instance::SessionResponse::ReadIndex(session, result) => drop(session.send(result)),
             instance::SessionResponse::BlockRead(session, result) => drop(session.send(result)),
