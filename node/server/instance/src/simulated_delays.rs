@@ -1,7 +1,7 @@
 //! Optional simulation of Aurora's delays: failover time, replica lag, and a stale cluster endpoint. They are
 //! server variables, all zero by default, so that a manifest, a command or SQL can set them.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use node_sql_catalog::variables::GlobalVariables;
@@ -16,6 +16,8 @@ pub(crate) struct SimulatedDelays {
     pub(crate) replica_lag: Duration,
     /// Minimum and maximum time without a writer during a failover.
     pub(crate) failover: (Duration, Duration),
+    /// Whether a replica may collect the feed for a few milliseconds, because its readers wait for the commits anyway.
+    batches_feed: bool,
 }
 
 impl SimulatedDelays {
@@ -29,6 +31,7 @@ impl SimulatedDelays {
                 0,
             )),
             failover: (seconds("borealis_min_failover_seconds"), seconds("borealis_max_failover_seconds")),
+            batches_feed: variables.get("borealis_reader").is_ok_and(|kind| kind.text() != "LIVE"),
         }
     }
 
@@ -42,16 +45,21 @@ impl SimulatedDelays {
 pub(crate) struct SharedSimulatedDelays {
     lag: AtomicU64,
     failover: [AtomicU64; 2],
+    batches_feed: AtomicBool,
 }
 
 impl SharedSimulatedDelays {
     pub(crate) fn set(&self, realism: &SimulatedDelays) {
         let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.lag.store(milliseconds(realism.replica_lag), Ordering::Relaxed);
+        self.batches_feed.store(realism.batches_feed, Ordering::Relaxed);
         let (min, max) = realism.failover;
         for (slot, time) in self.failover.iter().zip([min, max.max(min)]) {
             slot.store(milliseconds(time), Ordering::Relaxed);
         }
+    }
+    pub(crate) fn batches_feed(&self) -> bool {
+        self.batches_feed.load(Ordering::Relaxed)
     }
     pub(crate) fn lag(&self) -> Duration {
         Duration::from_millis(self.lag.load(Ordering::Relaxed))

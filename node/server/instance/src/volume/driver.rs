@@ -458,6 +458,9 @@ impl VolumeDriver {
                 let catalog = self.engine.catalog_version();
                 self.engine.apply(&items);
                 self.shared.traces.record_applied(&items);
+                if self.shared.realism.batches_feed() && self.machine.writer_slot().is_none() {
+                    self.shared.runtime.poll_if_busy();
+                }
                 if self.engine.catalog_version() != catalog {
                     self.follow_fault_requests(&items);
                 }
