@@ -364,12 +364,15 @@ bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
 update_tests := oltp_update_index,oltp_write_only,oltp_read_write
 uniform_tests := oltp_update_index:uniform,oltp_write_only:uniform,oltp_read_write:uniform
 bench-keys: ## Compare multi-master writes with Galera, for sysbench's default keys and uniform ones, with 8 and 64 clients
-	@for clients in 8 64; do bench/run.sh --threads $$clients --seconds 3 --rounds 6 --subjects multi,sync \
+	@for clients in 8 64; do bench/run.sh --threads $$clients --seconds 3 --rounds 6 --subjects multi,multi-small,sync \
 	  --tests $(update_tests),$(uniform_tests),oltp_insert --output bench/results-$$clients.md || exit; done
 
 bench-writers: ## Compare multi-master clusters of 2 to 16 writers
 	@bench/run.sh --threads 16 --seconds 5 --subjects multi,multi-2,multi-4,multi-8,multi-16 --tests oltp_update_index,oltp_insert \
 	  --output bench/writers.md
+
+bench-commit-cost: ## Count the wake-ups and system calls of a commit, beside MySQL and Galera; needs root
+	@bench/commit-cost.sh
 
 bench-footprint: ## Measure the memory and disk space that an import of 1 GB needs
 	@bench/footprint.sh

@@ -3,7 +3,7 @@
 #
 #   bench/everyday.sh [--scales 1,10] [--groups tables,lookups,clients,rows,load] [--binary FILE] [--output bench/everyday.md]
 #
-# Scale 1 means 100 tables or 100,000 rows. Each scale gets new servers. --binary uses that borealis-node instead of building one.
+# Scale 1 means 100 tables or 100,000 rows. --binary uses that borealis-node instead of building one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,17 +18,38 @@ python3 -m venv "$work/python"
 "$work/python/bin/pip" install --quiet --disable-pip-version-check 'PyMySQL[rsa]>=1.1,<2'
 ulimit -n 8192
 
-for scale in ${scales//,/ }; do
+# measure SCALE GROUP...: runs in a subshell, with its own servers.
+measure() {
+  local python=$work/python/bin/python
+  work=$(mktemp -d "$work/servers.XXXXXX")
+  trap finish EXIT
   port=$(free_port)
   mysql_server mysql "$port"
   "$node" playground up --data-dir "$work/playground" --port 0 --detach >/dev/null
   cluster_of "$work/playground"
   mapfile -t processes < <(processes_of "$work/playground")
-  PATH=$(mysql_home)/bin:$PATH MYSQL_PWD=$password "$work/python/bin/python" bench/everyday measure --scale "$scale" \
-    --groups "${selected[@]}" --files "$work" --user "$user" --mysql "$port" "${pids[@]}" \
-    --borealis "$ports" "${processes[@]}" >>"$work/samples"
-  "$node" playground down --data-dir "$work/playground" >/dev/null
-  stop_servers
-  rm -rf "$work/playground" "$work/mysql"
+  PATH=$(mysql_home)/bin:$PATH MYSQL_PWD=$password "$python" bench/everyday measure --scale "$1" --groups "${@:2}" \
+    --files "$work" --user "$user" --mysql "$port" "${pids[@]}" --borealis "$ports" "${processes[@]}"
+}
+
+mysql_home >/dev/null
+samples=() jobs=() light=()
+for group in "${selected[@]}"; do [[ $group =~ ^(rows|load)$ ]] || light+=("$group"); done
+for scale in ${scales//,/ }; do
+  if [ ${#light[@]} -gt 0 ]; then
+    samples+=("$work/$scale-light")
+    (measure "$scale" "${light[@]}") >"${samples[-1]}"
+  fi
 done
+# These groups mostly wait for compactions, and only CPU time counts, so they run at the same time.
+for scale in ${scales//,/ }; do
+  for group in "${selected[@]}"; do
+    [[ $group =~ ^(rows|load)$ ]] || continue
+    samples+=("$work/$scale-$group")
+    (measure "$scale" "$group") >"${samples[-1]}" &
+    jobs+=($!)
+  done
+done
+for job in "${jobs[@]}"; do wait "$job"; done
+cat "${samples[@]}" >"$work/samples"
 "$work/python/bin/python" bench/everyday report --machine "$(machine)" <"$work/samples" >"$output"

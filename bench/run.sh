@@ -3,14 +3,14 @@
 # The result is a page and a chart.
 #
 #   bench/run.sh [--seconds 10] [--threads 8] [--rows 10000] [--warehouses 3] [--rounds 3] [--network loopback|zones]
-#                [--subjects single,multi,multi-locks,mysql,mariadb,galera,sync]
+#                [--subjects single,multi,multi-small,multi-locks,mysql,mariadb,galera,sync]
 #                [--tests oltp_point_select,oltp_update_index,oltp_write_only,oltp_read_write,one_client,hot_row,oltp_insert]
 #                [--binary FILE] [--output bench/results.md]
 #
 # Subjects: single and multi are the two modes of Borealis, multi-locks adds borealis_row_locks = CLUSTER, and sync is Galera
 # with wsrep_sync_wait = 1. single-tls and multi-tls use TLS between the nodes, and single-archive and multi-archive have a
 # backtrackWindow; bench/options.sh measures such small differences more precisely. multi-2 to multi-16 have that many
-# writers instead of three, and need at least as many --threads.
+# writers instead of three, and need at least as many --threads. multi-small has three storage nodes, as Galera has three copies.
 #
 # Tests: the oltp_ tests are sysbench's, and choose every row equally often with a suffix, as in oltp_write_only:uniform.
 # one_client is oltp_update_index with one thread. In hot_row, 32 clients increment one row. tpcc is go-tpc's TPC-C without
@@ -31,7 +31,7 @@ if [[ " $* " = *" --network zones "* && -z ${BENCH_ISOLATED:-} ]]; then
 fi
 
 seconds=10 threads=8 rows=10000 warehouses=3 rounds=3 network=loopback binary='' output=bench/results.md
-subjects=single,multi,multi-locks,mysql,mariadb,galera,sync
+subjects=single,multi,multi-small,multi-locks,mysql,mariadb,galera,sync
 tests=oltp_point_select,oltp_update_index,oltp_write_only,oltp_read_write,one_client,hot_row,oltp_insert
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
@@ -56,11 +56,11 @@ measure() {
 }
 
 # playground SUBJECT MODE [SECTION LINE]: measures the example cluster of MODE, with LINE added to a section of its manifest.
-# The variable `instances` overrides the number of instances.
+# The variables `instances` and `nodes` override the numbers of instances and storage nodes.
 playground() {
   local data=$work/playground ready status
   sed -e "${3:+s/^\\( *\\)$3:\$/&\\n\\1  $4/}" -e "${instances:+s/^  instances: .*/  instances: $instances/}" \
-    "$(example "$2")" >"$work/manifest.yaml"
+    -e "${nodes:+s/^    nodes: .*/    nodes: $nodes/}" "$(example "$2")" >"$work/manifest.yaml"
   ready=$("$node" playground up -f "$work/manifest.yaml" --data-dir "$data" --port 0 --detach \
     | sed -n 's/^Ready after \([0-9.]*\) s.*/\1/p')
   cluster_of "$data"
@@ -139,6 +139,7 @@ for round in $(seq "$rounds"); do
     case $network:$subject in
       loopback:single | loopback:multi) playground "$mode" "$mode" ;;
       loopback:multi-[2-9] | loopback:multi-1[0-6]) instances=${subject#*-} playground "$mode-${subject#*-}" "$mode" ;;
+      loopback:multi-small) nodes=3 playground "$mode-small" "$mode" ;;
       loopback:multi-locks) playground "$mode-locks" "$mode" parameters 'borealis_row_locks: CLUSTER' ;;
       loopback:single-tls | loopback:multi-tls) playground "$mode-tls" "$mode" spec 'tls: {betweenNodes: Required}' ;;
       loopback:single-archive | loopback:multi-archive) playground "$mode-archive" "$mode" spec 'backtrackWindow: 1h' ;;

@@ -23,6 +23,7 @@ MEANS = {
 SUBJECTS = {
     "single-master": "one writer, two replicas and six storage nodes",
     "multi-master": "three writers that share the clients, and six storage nodes",
+    "multi-master-small": "the multi-master cluster with three storage nodes, as many copies as Galera keeps",
     "multi-master-locks": "the multi-master cluster with `borealis_row_locks = CLUSTER`",
     "single-master-tls": "the single-master cluster with TLS between its nodes",
     "multi-master-tls": "the multi-master cluster with TLS between its nodes",
@@ -45,6 +46,7 @@ COMPARISONS = [
     ("multi-master", "galera-sync"),
     ("multi-master", "mysql"),
     ("multi-master", "mariadb"),
+    ("multi-master-small", "galera-sync"),
     ("multi-master-locks", "galera-sync"),
     ("multi-master-locks", "mysql"),
     *((f"{mode}-master-{option}", f"{mode}-master") for mode in ("single", "multi") for option in ("tls", "archive")),
