@@ -127,8 +127,12 @@ impl Engine {
             entries.iter().find(|in_flight| in_flight.covers(&gap, reverse, !*waited)).cloned()
         {
             drop(entries);
-            *waited = true;
-            return in_flight.wait(io.killed).map(|()| FetchOutcome::Retry);
+            let is_first_wait = !std::mem::replace(waited, true);
+            return match in_flight.wait(io.killed) {
+                // That fetch may have spent its time in an outage which ended before this read began.
+                Err(StoreError::Unavailable { .. }) if is_first_wait => Ok(FetchOutcome::Retry),
+                result => result.map(|()| FetchOutcome::Retry),
+            };
         }
         let Some((id, at_least)) = self.cache.write().begin_fetch(gap.clone(), reverse) else {
             return Ok(FetchOutcome::Retry);
@@ -172,6 +176,31 @@ impl Engine {
             Ok(()) => Ok(FetchOutcome::Read),
             Err(BlockInstallError::Invalidated) => Ok(FetchOutcome::Retry),
             Err(error) => Err(StoreError::Unavailable { reason: error.to_string() }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_core::quorum::ClusterMode;
+    use node_store_api::row_store::Key;
+
+    use super::*;
+    use crate::EngineConfig;
+    use crate::locking::tests::UnusedVolume;
+
+    #[test]
+    fn read_fails_with_a_shared_fetch_only_the_second_time() {
+        let engine = Engine::new(EngineConfig::new(ClusterMode::SingleMaster, 0, 1 << 20));
+        let gap = CacheGap { start: Key::from_static(b"key"), end: None };
+        let timeout = StoreError::Unavailable { reason: "timed out".to_owned() };
+        let outcome = Mutex::new(Some(Err(timeout.clone())));
+        let failed = InFlightFetch { gap: gap.clone(), reverse: false, outcome, wake: Condvar::new() };
+        engine.fetches.entries.lock().push(Arc::new(failed));
+        let io = ReadContext { volume: &UnusedVolume, killed: &AtomicBool::new(false), reset_count: None };
+        let mut waited = false;
+        for expected in [Ok(FetchOutcome::Retry), Err(timeout)] {
+            assert_eq!(engine.fetch(io, gap.clone(), false, 1, &mut waited, &mut |_| {}), expected);
         }
     }
 }

@@ -497,7 +497,7 @@ impl EngineTxn {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::Arc;
     use std::sync::atomic::AtomicBool;
 
@@ -511,7 +511,7 @@ mod tests {
     use crate::{Engine, EngineConfig};
 
     /// A volume that the tests never call.
-    struct UnusedVolume;
+    pub(crate) struct UnusedVolume;
 
     impl Volume for UnusedVolume {
         fn read_blocks(&self, _: BlockRequest) -> Result<Vec<RowBlock>, StoreError> {
