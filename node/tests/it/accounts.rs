@@ -8,7 +8,7 @@ use mysql::{Compression, Conn};
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, port_of, run};
 use crate::prerequisites::are_installed;
 
-/// Runs a statement with the `mysql` client over TLS, verifying the server's certificate and host name
+/// Runs a statement with MariaDB's client over TLS, verifying the server's certificate and host name
 /// against the cluster's CA.
 fn query_over_tls(
     cluster: &PlaygroundFixture,
@@ -23,7 +23,7 @@ fn query_over_tls(
         name => crate::harness::instance(&state, name)["port"].clone(),
     };
     let ca_certificate = cluster.data().join("tls/ca.crt");
-    let output = Command::new("mysql")
+    let output = Command::new("mariadb")
         .args([
             "--no-defaults",
             "-N",
@@ -44,7 +44,7 @@ fn query_over_tls(
 
 #[test]
 fn accounts_and_tls_verification_work_on_every_instance() {
-    if !are_installed(&["mysql"]) {
+    if !are_installed(&["mariadb"]) {
         return;
     }
     let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
