@@ -2,7 +2,10 @@
 
 interface Cluster {
   name: string;
+  title: string;
   mode: "SingleMaster" | "MultiMaster";
+  health: { state: "healthy" | "degraded" | "unavailable"; summary: string };
+  realism: string | null;
   writer: string | null;
   endpoints: Endpoint[];
   members: Member[];
@@ -31,16 +34,21 @@ interface Member {
   state: State;
   instance: boolean;
   status: Status | null;
+  partitioned: boolean;
+  actions: string[];
   /** `until` is in milliseconds since 1970. */
   fault?: { kind: "keep-down" | "freeze" | "isolate" | "isolate-inbound" | "isolate-outbound"; until: number };
 }
 
 /** What a member says of itself: an instance the first half, a storage node the second. */
 interface Status {
+  run?: string;
+  role?: "writer" | "reader";
   connections?: number;
   outdated_tables?: number;
   endpoint_waits?: boolean;
   id?: number;
+  membership?: number;
   voting?: boolean;
   peers?: number;
   refusing?: string | null;
@@ -66,6 +74,7 @@ interface Failover {
   from: string;
   cause: "ended" | "paused" | "unreachable" | "resigned";
   to: string | null;
+  began_earlier: boolean;
   noticed: number | null;
   seat_taken: number | null;
   endpoint_moved: number | null;
@@ -130,9 +139,18 @@ interface Way {
   arrived: Record<string, number>;
 }
 
+interface Statement {
+  session: string;
+  endpoint: string;
+  sql: string;
+  last: boolean;
+  connection?: string;
+}
+
 /** What a statement was answered. A lost connection has no code. */
 interface Answer {
   server?: string | null;
+  connection?: string | null;
   columns: string[];
   rows: (string | null)[][];
   error?: { code?: number | null; text: string } | null;

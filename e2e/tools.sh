@@ -96,7 +96,8 @@ page_works() { # cluster: in a real browser
   }
   console_of "$1" || return 1
   trap 'kill $(pgrep -P $console_pid); trap - RETURN' RETURN
-  npm install --silent --no-audit --no-fund --prefix "$root/console/tests" && node "$root/console/tests/kubernetes.mjs" "$(head -n 1 "$work/console")"
+  npm install --silent --no-audit --no-fund --prefix "$root/console/tests" \
+    && node "$root/console/tests/kubernetes.mjs" "$(head -n 1 "$work/console")" "$work/kubectl-aurora"
 }
 
 tools() { # cluster

@@ -34,6 +34,9 @@ pub struct Failover {
     pub cause: FailoverCause,
     /// The new writer, once one has been promoted.
     pub to: Option<String>,
+    /// Whether the failure was not observed before a replica detected it, so that the outage began before `at`.
+    #[serde(rename = "began_earlier")]
+    pub has_begun_earlier: bool,
     /// When the writer's failure was detected. This field and the following ones are the steps of the
     /// failover in order, each in milliseconds after `at`.
     pub noticed: Option<f64>,
@@ -169,6 +172,8 @@ impl FailoverTracker {
             && let Some(takeover) = takeover_by(cluster, new)
         {
             failover.noticed = Some((promoted_after - takeover.milliseconds).max(0.0));
+            failover.has_begun_earlier =
+                takeover.reason == TakeoverReason::Silent && promoted_after < takeover.milliseconds + 1.0;
             // A writer that has stepped down may be briefly unready, which looks like a lost connection at first.
             if takeover.reason == TakeoverReason::Resigned && failover.cause == FailoverCause::Unreachable {
                 failover.cause = FailoverCause::SteppedDown;
@@ -193,6 +198,7 @@ impl FailoverTracker {
             from: from.to_owned(),
             cause,
             to: None,
+            has_begun_earlier: false,
             noticed: None,
             writer_slot_taken: None,
             endpoint_moved: None,
@@ -218,11 +224,9 @@ fn takeover_by<'a>(cluster: &'a ClusterView, name: &str) -> Option<&'a Takeover>
 
 /// Returns why the writer cannot write, or `None` if it is healthy.
 fn failure_cause(cluster: &ClusterView, writer: &str) -> Option<FailoverCause> {
-    if cluster.partitions.iter().any(|cut| cut.from == writer) {
-        return Some(FailoverCause::Unreachable);
-    }
-    match cluster.find_node(writer)?.state {
-        NodeState::Ready => None,
+    let writer = cluster.find_node(writer)?;
+    match writer.state {
+        NodeState::Ready => writer.is_isolated().then_some(FailoverCause::Unreachable),
         NodeState::Paused => Some(FailoverCause::Paused),
         NodeState::Dead | NodeState::Stopped | NodeState::Starting => Some(FailoverCause::Exited),
         NodeState::Unready => Some(FailoverCause::Unreachable),
@@ -231,30 +235,24 @@ fn failure_cause(cluster: &ClusterView, writer: &str) -> Option<FailoverCause> {
 
 #[cfg(test)]
 mod tests {
-    use crds::cluster::ClusterMode;
-    use node_api::InstanceStatus;
+    use node_api::{Fault, FaultKind, InstanceStatus};
 
     use super::*;
+    use crate::cluster_view::tests::{ready_node, view_of};
     use crate::cluster_view::{EndpointView, NodeView};
 
     fn cluster(writer: Option<&str>, states: [NodeState; 2]) -> ClusterView {
         let takeover = Takeover { from: None, reason: TakeoverReason::Disconnected, milliseconds: 15.0 };
         let member = |(name, state): (&str, NodeState)| NodeView {
-            fault: None,
-            name: name.into(),
-            zone: "zone-1".into(),
             state,
             status: Some(NodeStatus::Instance(InstanceStatus {
                 takeover: Some(takeover.clone()),
                 ..Default::default()
             })),
-            instance: true,
-            http: ([127, 0, 0, 1], 1).into(),
+            ..ready_node(name, true)
         };
         let leads_to = writer.into_iter().map(str::to_owned).collect();
         ClusterView {
-            name: "shop".into(),
-            mode: ClusterMode::SingleMaster,
             writer: writer.map(str::to_owned),
             endpoints: vec![EndpointView {
                 name: "cluster".into(),
@@ -262,9 +260,7 @@ mod tests {
                 port: 3306,
                 targets: leads_to,
             }],
-            nodes: ["a", "b"].into_iter().zip(states).map(member).collect(),
-            partitions: Vec::new(),
-            actions: Vec::new(),
+            ..view_of(["a", "b"].into_iter().zip(states).map(member).collect())
         }
     }
 
@@ -287,6 +283,27 @@ mod tests {
             [failover.noticed, failover.writer_slot_taken, failover.endpoint_moved, failover.first_write];
         assert_eq!(steps, [Some(5.0), Some(20.0), Some(20.0), Some(31.0)]);
         assert_eq!(tracker.timeline().failovers.len(), 1);
+    }
+
+    #[test]
+    fn failover_of_a_silent_writer_starts_with_its_fault_or_is_marked() {
+        let timing = |is_fault_observed: bool| {
+            let mut tracker = FailoverTracker::default();
+            let mut before = cluster(Some("a"), [NodeState::Ready; 2]);
+            tracker.observe(0.0, &before);
+            before.nodes[0].fault =
+                is_fault_observed.then_some(Fault { kind: FaultKind::Isolate, until: 9000 });
+            tracker.observe(1000.0, &before);
+            let mut after = cluster(Some("b"), [NodeState::Ready; 2]);
+            let takeover = Some(Takeover { from: None, reason: TakeoverReason::Silent, milliseconds: 30.0 });
+            after.nodes[1].status =
+                Some(NodeStatus::Instance(InstanceStatus { takeover, ..Default::default() }));
+            tracker.observe(2750.0, &after);
+            let failover = &tracker.timeline().failovers[0];
+            (failover.noticed, failover.writer_slot_taken, failover.has_begun_earlier)
+        };
+        assert_eq!(timing(true), (Some(1720.0), Some(1750.0), false));
+        assert_eq!(timing(false), (Some(0.0), Some(30.0), true));
     }
 
     #[test]

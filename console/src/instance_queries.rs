@@ -24,10 +24,8 @@ pub(crate) struct InstanceSession {
 
 impl InstanceSession {
     pub(crate) async fn query(&self, sql: &str) -> Option<Vec<SqlRow>> {
-        let EndpointView { name, host, port, .. } = &self.endpoint;
-        let request =
-            SqlRequest { session: "monitor".into(), endpoint: name.clone(), sql: sql.into(), last: false };
-        self.sessions.run_statement(request, &self.login, host, *port).await?.into_rows()
+        let request = SqlRequest::new("monitor", &self.endpoint.name, sql, false);
+        self.sessions.run_statement(request, &self.login, &self.endpoint).await?.into_rows()
     }
 }
 
@@ -53,7 +51,7 @@ impl<T: Send + 'static> InstanceQueries<T> {
         }
         let instances = || cluster.nodes.iter().filter(|node| node.instance);
         for node in instances().filter(|node| node.state == NodeState::Ready) {
-            let Some(endpoint) = cluster.endpoints.iter().find(|one| one.name == node.name).cloned() else {
+            let Some(endpoint) = cluster.find_endpoint(&node.name).cloned() else {
                 continue;
             };
             let session = InstanceSession { sessions: self.sessions.clone(), login: login.clone(), endpoint };

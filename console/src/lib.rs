@@ -1,9 +1,9 @@
 //! The web console: shows a running cluster, injects faults into it, and explains what happens.
 //!
-//! The host process (the operator or the playground) supplies a live view of the cluster ([`view`]) and a
+//! The host process (the operator or the playground) supplies a live view of the cluster ([`cluster_view`]) and a
 //! callback that runs actions. The console records the timeline of each failover ([`failover_timeline`]),
 //! scrapes the nodes' metrics ([`metrics`]), lists restore points ([`restore_points`]) and locks ([`locks`]),
-//! runs SQL for the lessons ([`sessions`]) and traces individual writes ([`write_trace`]). [`server`] serves
+//! runs SQL ([`sessions`], [`lessons`]) and traces individual writes ([`write_trace`]). [`server`] serves
 //! all of this as a JSON API, together with the web page (`docs/reference/console.md`).
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
@@ -13,9 +13,12 @@ pub mod cluster_view;
 mod conflicts;
 pub mod failover_timeline;
 mod faults;
+pub mod health;
 mod instance_queries;
+mod lessons;
 mod locks;
 mod metrics;
+mod recovery;
 pub mod restore_points;
 mod server;
 mod sessions;
@@ -30,7 +33,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::{self, Instant};
 
-pub use action::{ActionError, ActionFuture};
+pub use action::{ActionError, ActionFuture, break_arguments};
 use axum::Router;
 use cluster_view::{ClusterView, ConsoleAction, NodeState};
 use conflicts::RecentConflicts;
@@ -39,6 +42,7 @@ use metrics::MetricsSample;
 use node_api::basic_authorization;
 use restore_points::RestorePoints;
 pub use sessions::ConsoleLogin;
+use sessions::{SqlRequest, SqlResponse, SqlSessions};
 
 /// Interval at which metrics and restore points are polled while a browser is connected.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,6 +60,7 @@ pub struct ConsoleConfig {
     /// Fetches the cluster's restore points. `None` if the process that hosts the console does not support
     /// restores.
     pub restore_points: Option<restore_points::FetchRestorePoints>,
+    pub find_restore_point: Option<restore_points::FindRestorePoint>,
     /// Credentials for logging in to the console and for its SQL sessions. The password may change while the
     /// console runs.
     pub login: watch::Receiver<ConsoleLogin>,
@@ -67,6 +72,22 @@ pub struct ConsoleConfig {
     pub cookie: String,
     /// URL path of the page, with a trailing slash.
     pub path: String,
+}
+
+impl ConsoleConfig {
+    async fn run_sql(
+        &self,
+        sessions: &SqlSessions,
+        statement: SqlRequest,
+    ) -> Result<SqlResponse, ActionError> {
+        self.run_action.as_ref().ok_or(ActionError::ReadOnly)?;
+        let (cluster, login) = (self.cluster.borrow().clone(), self.login.borrow().clone());
+        let endpoint = (cluster.find_endpoint(&statement.endpoint))
+            .ok_or_else(|| ActionError::Rejected(format!("unknown endpoint {}", statement.endpoint)))?;
+        sessions.run_statement(statement, &login, endpoint).await.ok_or_else(|| {
+            ActionError::Rejected("too many SQL sessions are open: close some, or wait for a minute".into())
+        })
+    }
 }
 
 /// Serves a console on a dedicated thread until the channel of cluster updates is closed.

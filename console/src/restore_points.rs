@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::ActionError;
+
 /// A cluster's restorable time ranges and snapshots. All times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct RestorePoints {
@@ -35,3 +37,6 @@ pub struct SnapshotInfo {
 /// temporarily unavailable.
 pub type FetchRestorePoints =
     Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<RestorePoints>> + Send>> + Send + Sync>;
+
+/// A callback that returns the restore point which a backtrack or a clone uses for a target time. It may block.
+pub type FindRestorePoint = Arc<dyn Fn(&str) -> Result<u64, ActionError> + Send + Sync>;

@@ -5,9 +5,11 @@
 //! `SameSite=Strict` and actions require a JSON body, which other sites cannot send.
 
 use std::convert::Infallible;
+use std::error::Error;
 use std::sync::Arc;
 
-use axum::extract::{Query, Request, State};
+use axum::extract::rejection::JsonRejection;
+use axum::extract::{FromRequest, Query, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -16,6 +18,7 @@ use axum::routing::{get, post};
 use axum::{Form, Json, Router};
 use futures::{Stream, StreamExt, stream};
 use node_api::basic_authorization;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::{Mutex, watch};
@@ -27,17 +30,23 @@ use crate::cluster_view::ConsoleAction;
 use crate::conflicts::RecentConflicts;
 use crate::failover_timeline::FailoverTimeline;
 use crate::faults::FaultMonitor;
+use crate::lessons::{CurrentLesson, LessonStatement};
 use crate::locks::LockMonitor;
 use crate::metrics::MetricsSample;
 use crate::restore_points::RestorePoints;
 use crate::sessions::{SqlRequest, SqlSessions};
-use crate::write_trace;
+use crate::{recovery, write_trace};
 
 /// The static files: URL path, content type and contents.
-const STATIC_FILES: [(&str, &str, &str); 20] = [
+const STATIC_FILES: [(&str, &str, &str); 25] = [
     ("/", "text/html; charset=utf-8", include_str!("../web/index.html")),
     ("/style.css", "text/css", include_str!("../web/style.css")),
     ("/app.js", "text/javascript", include_str!("../web/app.js")),
+    ("/api.js", "text/javascript", include_str!("../web/api.js")),
+    ("/actions.js", "text/javascript", include_str!("../web/actions.js")),
+    ("/events.js", "text/javascript", include_str!("../web/events.js")),
+    ("/controls.js", "text/javascript", include_str!("../web/controls.js")),
+    ("/lesson.js", "text/javascript", include_str!("../web/lesson.js")),
     ("/dom.js", "text/javascript", include_str!("../web/dom.js")),
     ("/terms.js", "text/javascript", include_str!("../web/terms.js")),
     ("/topology.js", "text/javascript", include_str!("../web/topology.js")),
@@ -57,6 +66,8 @@ const STATIC_FILES: [(&str, &str, &str); 20] = [
     ("/icon.svg", "image/svg+xml", include_str!("../web/icon.svg")),
 ];
 const LOGIN_PAGE: &str = include_str!("../web/login.html");
+const LOGIN_REFUSED: &str =
+    "<p role=\"alert\">Incorrect user name or password. Log in as the cluster's administrator.</p>";
 /// Content security policy: no third-party scripts, and no embedding in other pages.
 const CSP_HEADER_VALUE: &str =
     "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
@@ -74,6 +85,7 @@ struct ConsoleState {
     console: ConsoleConfig,
     sources: SseChannels,
     sessions: SqlSessions,
+    lesson: CurrentLesson,
     locks: Mutex<LockMonitor>,
     faults: Mutex<FaultMonitor>,
 }
@@ -83,6 +95,7 @@ pub(crate) fn router(console: ConsoleConfig, sources: SseChannels) -> Router {
         console,
         sources,
         sessions: SqlSessions::default(),
+        lesson: CurrentLesson::default(),
         locks: Mutex::default(),
         faults: Mutex::default(),
     });
@@ -94,12 +107,17 @@ pub(crate) fn router(console: ConsoleConfig, sources: SseChannels) -> Router {
         .route("/v1/faults", get(get_faults))
         .route("/v1/writes/next", get(get_next_write_trace))
         .route("/v1/actions", post(run_action))
-        .route("/v1/sql", post(run_sql));
+        .route("/v1/restore-point", get(get_restore_point))
+        .route("/v1/sql", post(run_sql))
+        // Only the page uses these routes, so they have no version.
+        .route("/lesson/begin", post(begin_lesson))
+        .route("/lesson/sql", post(run_lesson_sql))
+        .route("/lesson/end", post(end_lesson));
     for (path, kind, text) in STATIC_FILES {
         app = app.route(path, get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }));
     }
     app.layer(middleware::from_fn_with_state(state.clone(), require_admin))
-        .route("/login", post(login))
+        .route("/login", get(async || Redirect::to("./")).post(login))
         .layer(middleware::map_response(add_security_headers))
         .with_state(state)
 }
@@ -118,28 +136,37 @@ async fn add_security_headers(mut response: Response) -> Response {
 }
 
 #[derive(Deserialize)]
-struct AccessKeyQuery {
+struct LoginQuery {
     key: Option<String>,
+    /// Present after the login form was sent with wrong credentials.
+    refused: Option<String>,
 }
 
 async fn require_admin(
     State(state): State<Arc<ConsoleState>>,
-    Query(submitted): Query<AccessKeyQuery>,
+    Query(submitted): Query<LoginQuery>,
     uri: Uri,
     request: Request,
     next: Next,
 ) -> Response {
     if is_authenticated(&state, request.headers()) {
-        return next.run(request).await;
+        // The redirect removes the key from the address bar.
+        return match uri.path() == "/" && submitted.key.is_some() {
+            true => redirect_with_cookie(&state),
+            false => next.run(request).await,
+        };
     }
     match submitted.key {
         Some(key) if constant_time_eq(&key, &state.console.key) => redirect_with_cookie(&state),
-        _ if uri.path() == "/" => (StatusCode::UNAUTHORIZED, html_response(LOGIN_PAGE)).into_response(),
-        _ => (
+        _ if uri.path() == "/" => {
+            let alert = submitted.refused.map_or("", |_| LOGIN_REFUSED);
+            (StatusCode::UNAUTHORIZED, html_response(LOGIN_PAGE.replace("<!--refused-->", alert)))
+                .into_response()
+        }
+        _ => refusal(
             StatusCode::UNAUTHORIZED,
-            Json(json!({"refused": "authentication required: log in as the cluster's administrator"})),
-        )
-            .into_response(),
+            "authentication required: log in as the cluster's administrator",
+        ),
     }
 }
 
@@ -170,11 +197,7 @@ async fn login(State(state): State<Arc<ConsoleState>>, Form(submitted): Form<Log
     {
         return redirect_with_cookie(&state);
     }
-    let text = LOGIN_PAGE.replace(
-        "<!--refused-->",
-        "<p role=\"alert\">Incorrect user name or password. Log in as the cluster's administrator.</p>",
-    );
-    (StatusCode::UNAUTHORIZED, html_response(text)).into_response()
+    Redirect::to(&format!("{}?refused", state.console.path)).into_response()
 }
 
 fn redirect_with_cookie(state: &ConsoleState) -> Response {
@@ -242,35 +265,111 @@ async fn get_next_write_trace(State(state): State<Arc<ConsoleState>>) -> Respons
     }
 }
 
-async fn run_action(State(state): State<Arc<ConsoleState>>, Json(action): Json<ConsoleAction>) -> Response {
-    let outcome = match &state.console.run_action {
-        Some(run_action) => run_action(action).await,
-        None => Err(ActionError::ReadOnly),
-    };
-    match outcome {
-        Ok(text) => Json(json!({ "done": text })).into_response(),
-        Err(error) => conflict_response(error.to_string()),
+#[derive(Deserialize)]
+struct RestorePointQuery {
+    #[serde(default)]
+    at: String,
+}
+
+async fn get_restore_point(
+    State(state): State<Arc<ConsoleState>>,
+    Query(RestorePointQuery { at }): Query<RestorePointQuery>,
+) -> Result<Response, ActionError> {
+    let find = state.console.find_restore_point.clone();
+    let find = find.ok_or(ActionError::Unsupported { platform: "this platform" })?;
+    let found = tokio::task::spawn_blocking(move || find(&at)).await.map_err(ActionError::failed)??;
+    Ok(Json(json!({ "at": found })).into_response())
+}
+
+async fn run_action(
+    State(state): State<Arc<ConsoleState>>,
+    JsonBody(action): JsonBody<ConsoleAction>,
+) -> Result<Response, ActionError> {
+    let run_action = state.console.run_action.as_ref().ok_or(ActionError::ReadOnly)?;
+    let is_full_recovery = action == ConsoleAction::Recover { name: None };
+    let mut text = run_action(action).await?;
+    if is_full_recovery {
+        text = recovery::finish_recovery(&state.console).await?;
+    }
+    Ok(Json(json!({ "done": text })).into_response())
+}
+
+async fn run_sql(
+    State(state): State<Arc<ConsoleState>>,
+    JsonBody(statement): JsonBody<SqlRequest>,
+) -> Result<Response, ActionError> {
+    Ok(Json(state.console.run_sql(&state.sessions, statement).await?).into_response())
+}
+
+#[derive(Deserialize)]
+struct LessonQuery {
+    id: String,
+}
+
+/// Begins a lesson, whose ID is in the header `Lesson`. The response's body ends when the lesson does, and the lesson
+/// ends when the client stops reading.
+async fn begin_lesson(
+    State(state): State<Arc<ConsoleState>>,
+    _: JsonBody<serde_json::Value>,
+) -> Result<Response, ActionError> {
+    state.console.run_action.as_ref().ok_or(ActionError::ReadOnly)?;
+    let guard = state.lesson.begin(&state.console).await?;
+    let id = guard.0.id.clone();
+    let end = stream::once(async move {
+        guard.0.wait_until_ending().await;
+        sse_event("end", &guard.0.id)
+    });
+    // Some browsers report the headers only with the first bytes of the body.
+    let events = stream::iter([sse_event("begin", &id)]).chain(end);
+    Ok(([("lesson", id)], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
+}
+
+async fn run_lesson_sql(
+    State(state): State<Arc<ConsoleState>>,
+    Query(LessonQuery { id }): Query<LessonQuery>,
+    JsonBody(statement): JsonBody<LessonStatement>,
+) -> Result<Response, ActionError> {
+    let lesson = state.lesson.find(&id).await.ok_or(ActionError::LessonEnded)?;
+    // A request is cancelled when its page is closed. The statement still runs, and must precede its undo statement.
+    let task = tokio::spawn(async move { lesson.run_statement(statement, &state.console).await });
+    Ok(Json(task.await.map_err(ActionError::failed)??).into_response())
+}
+
+async fn end_lesson(
+    State(state): State<Arc<ConsoleState>>,
+    JsonBody(LessonQuery { id }): JsonBody<LessonQuery>,
+) -> Result<Response, ActionError> {
+    if let Some(lesson) = state.lesson.find(&id).await {
+        let errors = lesson.end().await?;
+        if !errors.is_empty() {
+            return Err(ActionError::Rejected(errors.join("; ")));
+        }
+    }
+    Ok(Json(json!({ "done": "the lesson has ended" })).into_response())
+}
+
+/// A JSON request body. An invalid one is refused in the API's own format.
+struct JsonBody<T>(T);
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for JsonBody<T> {
+    type Rejection = Response;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Response> {
+        let body = Json::<T>::from_request(request, state).await;
+        body.map(|Json(body)| JsonBody(body)).map_err(|rejection: JsonRejection| {
+            let causes = std::iter::successors(Some(&rejection as &dyn Error), |error| (*error).source());
+            let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+            refusal(rejection.status(), &format!("invalid request: {cause}"))
+        })
     }
 }
 
-async fn run_sql(State(state): State<Arc<ConsoleState>>, Json(statement): Json<SqlRequest>) -> Response {
-    if state.console.run_action.is_none() {
-        return conflict_response(ActionError::ReadOnly.to_string());
-    }
-    let endpoint =
-        state.console.cluster.borrow().endpoints.iter().find(|one| one.name == statement.endpoint).cloned();
-    let Some(endpoint) = endpoint else {
-        return conflict_response(format!("unknown endpoint {}", statement.endpoint));
-    };
-    let login = state.console.login.borrow().clone();
-    match state.sessions.run_statement(statement, &login, &endpoint.host, endpoint.port).await {
-        Some(response) => Json(response).into_response(),
-        None => conflict_response(
-            "too many SQL sessions are open: close another console tab and try again".into(),
-        ),
+impl IntoResponse for ActionError {
+    fn into_response(self) -> Response {
+        refusal(StatusCode::CONFLICT, &self.to_string())
     }
 }
 
-fn conflict_response(text: String) -> Response {
-    (StatusCode::CONFLICT, Json(json!({ "refused": text }))).into_response()
+fn refusal(status: StatusCode, text: &str) -> Response {
+    (status, Json(json!({ "refused": text }))).into_response()
 }

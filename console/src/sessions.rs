@@ -3,6 +3,7 @@
 //! blocks.
 
 use std::collections::HashMap;
+use std::io;
 use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
@@ -12,12 +13,15 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
+use crate::cluster_view::EndpointView;
+
 /// Maximum number of concurrent sessions.
 const SESSIONS_MAX: usize = 32;
 /// Maximum number of rows returned for a statement.
 pub(crate) const ROWS_MAX: usize = 200;
 /// A session is closed after it has been idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const SESSION_LOST: &str = "the session's connection has closed, so its transaction was rolled back";
 
 /// The administrator's credentials and the default database.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +52,21 @@ pub(crate) struct SqlRequest {
     /// Whether to close the session after this statement.
     #[serde(default)]
     pub(crate) last: bool,
+    /// The `connection` of an earlier response. If that connection has closed, the statement fails instead of
+    /// running on a new one.
+    pub(crate) connection: Option<String>,
+}
+
+impl SqlRequest {
+    pub(crate) fn new(session: &str, endpoint: &str, sql: &str, last: bool) -> SqlRequest {
+        SqlRequest {
+            session: session.into(),
+            endpoint: endpoint.into(),
+            sql: sql.into(),
+            last,
+            connection: None,
+        }
+    }
 }
 
 /// The result of a statement.
@@ -55,6 +74,8 @@ pub(crate) struct SqlRequest {
 pub(crate) struct SqlResponse {
     /// The instance that executed the statement.
     server: Option<String>,
+    /// Identifies the connection, also across restarts of the console.
+    connection: Option<String>,
     columns: Vec<String>,
     rows: Vec<Vec<Option<String>>>,
     affected: u64,
@@ -67,114 +88,149 @@ impl SqlResponse {
     pub(crate) fn into_rows(self) -> Option<Vec<Vec<Option<String>>>> {
         self.error.is_none().then_some(self.rows)
     }
+
+    pub(crate) fn error(&self) -> Option<&SqlErrorInfo> {
+        self.error.as_ref()
+    }
 }
 
 /// The error that an application would receive.
 #[derive(Clone, Debug, Serialize)]
-struct SqlErrorInfo {
+pub(crate) struct SqlErrorInfo {
     /// The MySQL error code; `None` if the connection was lost.
-    code: Option<u16>,
-    text: String,
+    pub(crate) code: Option<u16>,
+    pub(crate) text: String,
 }
 
 type QueuedStatement = (String, oneshot::Sender<SqlResponse>);
 
+#[derive(Debug)]
+struct OpenSession {
+    connection: String,
+    /// Dropping the sender makes the session's thread exit after the queued statements.
+    statements: mpsc::UnboundedSender<QueuedStatement>,
+}
+
 /// The open sessions, by session name and endpoint.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct SqlSessions {
-    open: Mutex<HashMap<(String, String), mpsc::UnboundedSender<QueuedStatement>>>,
+    open: Mutex<HashMap<(String, String), OpenSession>>,
+    idle_timeout: Duration,
+}
+
+impl Default for SqlSessions {
+    fn default() -> SqlSessions {
+        SqlSessions { open: Mutex::default(), idle_timeout: IDLE_TIMEOUT }
+    }
 }
 
 impl SqlSessions {
+    /// Returns sessions that stay open until they are closed.
+    pub(crate) fn without_idle_timeout() -> SqlSessions {
+        SqlSessions { idle_timeout: Duration::MAX, ..SqlSessions::default() }
+    }
+
+    pub(crate) async fn close_all(&self) {
+        self.open.lock().await.clear();
+    }
+
     /// Executes a statement. Returns `None` if the session limit has been reached.
     pub(crate) async fn run_statement(
         &self,
         statement: SqlRequest,
         login: &ConsoleLogin,
-        host: &str,
-        port: u16,
+        endpoint: &EndpointView,
     ) -> Option<SqlResponse> {
         let (reply, response) = oneshot::channel();
         let key = (statement.session, statement.endpoint);
-        let mut queued = (statement.sql, reply);
         {
             let mut open = self.open.lock().await;
-            open.retain(|_, session| !session.is_closed());
-            if let Some(session) = open.get(&key) {
-                match session.send(queued) {
-                    Ok(()) => {
-                        if statement.last {
-                            // Dropping the sender makes the session's thread exit.
-                            open.remove(&key);
-                        }
-                        drop(open);
-                        return Some(
-                            response.await.unwrap_or_else(|_| {
-                                connection_lost_response("the session was closed".into())
-                            }),
-                        );
+            open.retain(|_, session| !session.statements.is_closed());
+            let current = open.get(&key).map(|session| &session.connection);
+            if statement.connection.is_some() && statement.connection.as_ref() != current {
+                return Some(connection_lost_response(SESSION_LOST.into()));
+            }
+            let session = match open.remove(&key) {
+                Some(session) => session,
+                None if open.len() >= SESSIONS_MAX => return None,
+                None => match self.open_session(login, endpoint) {
+                    Ok(session) => session,
+                    Err(error) => {
+                        return Some(connection_lost_response(format!("cannot start a session: {error}")));
                     }
-                    Err(returned) => queued = returned.0,
-                }
-            }
-            if open.len() >= SESSIONS_MAX {
-                return None;
-            }
-            let (sender, receiver) = mpsc::unbounded_channel();
-            let _ = sender.send(queued);
-            // The certificate may be self-signed, and it does not name a pod's address.
-            let options = ConnectionBuilder::tcp(host, port, TlsPolicy::Required)
-                .login(&login.user, &login.password)
-                .database(Some(&login.database))
-                // The server ignores the handshake's character set if `character_set_client_handshake` is OFF.
-                .init_statements(&["SET NAMES utf8mb4"]);
-            let thread = std::thread::Builder::new().name("console-sql".into());
-            // For a session's last statement, the channel's sender is dropped instead of stored, so the
-            // thread exits after running the statement.
-            if thread.spawn(move || run_session(options, receiver)).is_ok() && !statement.last {
-                open.insert(key, sender);
+                },
+            };
+            // If the session has just ended, the reply's sender is dropped.
+            let _ = session.statements.send((statement.sql, reply));
+            if !statement.last {
+                open.insert(key, session);
             }
         }
-        Some(
-            response.await.unwrap_or_else(|_| {
-                connection_lost_response("failed to start a thread for the session".into())
-            }),
-        )
+        Some(response.await.unwrap_or_else(|_| connection_lost_response(SESSION_LOST.into())))
+    }
+
+    fn open_session(&self, login: &ConsoleLogin, endpoint: &EndpointView) -> io::Result<OpenSession> {
+        let (connection, (statements, receiver)) = (random_id()?, mpsc::unbounded_channel());
+        // The certificate may be self-signed, and it does not name a pod's address.
+        let options = ConnectionBuilder::tcp(&endpoint.host, endpoint.port, TlsPolicy::Required)
+            .login(&login.user, &login.password)
+            .database(Some(&login.database))
+            // The server ignores the handshake's character set if `character_set_client_handshake` is OFF.
+            .init_statements(&["SET NAMES utf8mb4"]);
+        let (id, idle_timeout) = (connection.clone(), self.idle_timeout);
+        let thread = std::thread::Builder::new().name("console-sql".into());
+        thread.spawn(move || run_session(options, &id, idle_timeout, receiver))?;
+        Ok(OpenSession { connection, statements })
     }
 }
 
+pub(crate) fn random_id() -> io::Result<String> {
+    getrandom::u64()
+        .map(|number| format!("{number:016x}"))
+        .map_err(|error| io::Error::other(error.to_string()))
+}
+
 /// Executes a session's statements until the connection is lost or the idle timeout expires.
-fn run_session(options: ConnectionBuilder, mut statements: mpsc::UnboundedReceiver<QueuedStatement>) {
+fn run_session(
+    options: ConnectionBuilder,
+    id: &str,
+    idle_timeout: Duration,
+    mut statements: mpsc::UnboundedReceiver<QueuedStatement>,
+) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let Ok(runtime) = runtime else { return };
-    let mut next = || {
-        runtime.block_on(async { tokio::time::timeout(IDLE_TIMEOUT, statements.recv()).await.ok().flatten() })
+    let next = |statements: &mut mpsc::UnboundedReceiver<QueuedStatement>| {
+        runtime.block_on(async { tokio::time::timeout(idle_timeout, statements.recv()).await.ok().flatten() })
     };
     let started_at = Instant::now();
     let mut connection = match options.connect() {
         Ok(connection) => connection,
         Err(error) => {
-            if let Some((_, reply)) = next() {
-                let _ = reply
-                    .send(SqlResponse { milliseconds: elapsed_ms(started_at), ..error_response(&error) });
+            if let Some((_, reply)) = next(&mut statements) {
+                statements.close();
+                let error = Some(describe_error(&error, "cannot connect to the server"));
+                let _ =
+                    reply.send(SqlResponse { milliseconds: elapsed_ms(started_at), error, ..<_>::default() });
             }
             return;
         }
     };
     let server: Option<String> = connection.query_first("SELECT @@aurora_server_id").ok().flatten();
-    while let Some((sql, reply)) = next() {
+    while let Some((sql, reply)) = next(&mut statements) {
         let started_at = Instant::now();
-        let mut response = SqlResponse::default();
+        let mut response =
+            SqlResponse { server: server.clone(), connection: Some(id.to_owned()), ..<_>::default() };
         if let Err(error) = execute(&mut connection, &sql, &mut response) {
-            response.error = error_response(&error).error;
+            response.error = Some(describe_error(&error, "the connection to the server was lost"));
         }
         response.milliseconds = elapsed_ms(started_at);
-        response.server.clone_from(&server);
-        let disconnected = response.error.as_ref().is_some_and(|error| error.code.is_none());
-        let _ = reply.send(response);
-        if disconnected {
+        if response.error.as_ref().is_some_and(|error| error.code.is_none()) {
+            // The session is closed first, so that the client's next statement opens a new one.
+            statements.close();
+            let _ = reply.send(response);
             return;
         }
+        let _ = reply.send(response);
     }
 }
 
@@ -207,13 +263,16 @@ fn text(value: Value) -> Option<String> {
     }
 }
 
-fn error_response(error: &mysql::Error) -> SqlResponse {
+/// Returns the server's error, or else `fallback`. The driver's own messages name its types and libraries.
+fn describe_error(error: &mysql::Error, fallback: &str) -> SqlErrorInfo {
     match error {
-        mysql::Error::MySqlError(error) => SqlResponse {
-            error: Some(SqlErrorInfo { code: Some(error.code), text: error.message.clone() }),
-            ..SqlResponse::default()
-        },
-        error => connection_lost_response(error.to_string()),
+        mysql::Error::MySqlError(error) => {
+            SqlErrorInfo { code: Some(error.code), text: error.message.clone() }
+        }
+        error => {
+            tracing::debug!(%error, "a connection of the console has failed");
+            SqlErrorInfo { code: None, text: fallback.to_owned() }
+        }
     }
 }
 

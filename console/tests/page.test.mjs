@@ -1,169 +1,15 @@
 // The console in a real browser, on real clusters: what the page says is what the cluster says, and every lesson and fault
 // works from its beginning to its end. `make console-test` runs it.
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
-import { browse, learn, well } from "./steps.mjs";
+import { Cluster, playground } from "./cluster.mjs";
+import { confirm, endLesson, eventually, learn, recoverAll, showsEachFault, showsHealth, well } from "./steps.mjs";
 
-const run = promisify(execFile);
-const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), "../..");
-const node = path.join(process.env.CARGO_TARGET_DIR ?? path.join(root, "target"), "debug/borealis-node");
-const PATIENCE = 60_000;
 // Each case is the text of a lock, the statement that takes the lock, and a statement that waits for it.
 const NAMED_LOCK = ["Named lock deploy", "DO GET_LOCK('deploy', 60)", "DO GET_LOCK('deploy', 60)"];
 const TABLE_LOCK = ["Table app.locked", "LOCK TABLES locked WRITE", "SELECT * FROM locked"];
 const ROW_LOCK = ["Row app.locked, key 7", "BEGIN; SELECT * FROM locked WHERE id = 7 FOR SHARE", "DELETE FROM locked"];
-
-let browser;
-before(async () => {
-  browser = await browse();
-});
-after(() => browser?.close());
-
-/** Runs in the page. Stores the text and bounding box of every label on a canvas in `canvas.labels`. */
-function recordCanvasLabels() {
-  const { clearRect, fillText } = CanvasRenderingContext2D.prototype;
-  Object.assign(CanvasRenderingContext2D.prototype, {
-    clearRect(...area) {
-      this.canvas.labels = [];
-      clearRect.apply(this, area);
-    },
-    fillText(text, x, y) {
-      const size = this.measureText(text);
-      const [left, right] = [x - size.actualBoundingBoxLeft, x + size.actualBoundingBoxRight];
-      this.canvas.labels.push({ text, left, right, top: y - size.actualBoundingBoxAscent, bottom: y });
-      fillText.call(this, text, x, y);
-    },
-  });
-}
-
-/** A playground of its own, and its console in a page. */
-class Cluster {
-  async up(manifest, ...options) {
-    this.directory = await mkdtemp(path.join(tmpdir(), "borealis-console."));
-    // These tests do not use the example's archive, which would take CPU time from the timed lessons.
-    const example = await readFile(path.join(root, "examples", manifest), "utf8");
-    const copy = `${this.directory}.yaml`;
-    await writeFile(copy, example.replace(/^ {2}backtrackWindow:.*\n/m, ""));
-    await this.play("up", "-f", copy, "--port", "0", "--detach", ...options).finally(() => rm(copy));
-    this.page = await this.open();
-  }
-
-  async open(options = {}) {
-    const page = await browser.newPage(options);
-    page.setDefaultTimeout(PATIENCE);
-    this.errors ??= [];
-    page.on("pageerror", (error) => this.errors.push(error.stack));
-    await page.addInitScript(recordCanvasLabels);
-    await page.goto((await this.status()).console);
-    await well(page);
-    return page;
-  }
-
-  async play(...words) {
-    return (await run(node, ["playground", ...words, "--data-dir", this.directory])).stdout;
-  }
-
-  async status() {
-    return JSON.parse(await this.play("status", "-o", "json"));
-  }
-
-  member(name) {
-    return this.page.locator(`.member[data-key="${name}"]`);
-  }
-
-  /** Opens a member and presses one of its buttons. */
-  async press(name, button) {
-    await this.member(name).click();
-    await this.page.getByRole("dialog").getByRole("button", { name: button, exact: true }).click();
-    await this.page.locator(".said:not(:empty)").waitFor();
-    await this.page.getByRole("dialog").getByRole("button", { name: "Close" }).click();
-  }
-
-  /** Runs a lesson and returns its text. */
-  async learn(title, inspect, beforeStep) {
-    const text = (await learn(this.page, title, inspect, beforeStep)).join("\n");
-    assert.doesNotMatch(text, /\b1 (requests|orders|errors)\b|undefined|NaN|[{}`]/);
-    return text;
-  }
-
-  /** The titles of the visible sections. The navigation bar must link to exactly these sections. */
-  async sections() {
-    const ids = await this.page.locator("main > section:visible").evaluateAll((all) => all.map(({ id }) => `#${id}`));
-    const links = this.page.locator('nav a[href^="#"]:visible');
-    assert.deepEqual(await links.evaluateAll((all) => all.map(({ hash }) => hash)), ids);
-    return this.page.locator("main h2:visible").allTextContents();
-  }
-
-  /** Checks that a lesson is disabled, and that the page says how to start the mode that it needs. */
-  async offersOtherMode(title, mode) {
-    const card = this.page.getByRole("article").filter({ hasText: title });
-    assert.ok(await card.getByRole("button").isDisabled());
-    assert.match(await card.textContent(), new RegExp(`Requires a ${mode} cluster`));
-    const command = await this.page.locator("#other-mode .command code").textContent();
-    assert.match(command, new RegExp(`^borealis-node playground up -f examples/${mode}.yaml .*--data-dir `));
-  }
-
-  /** Runs the stale-read lesson, which must show stale reads first and none with strong consistency. */
-  async showsStaleReads() {
-    const text = await this.learn("Stale reads on another instance", async () => {
-      assert.ok(await this.page.locator(".requests .stale").count());
-      const variable = "SELECT @@GLOBAL.borealis_replica_lag_milliseconds";
-      for (const { name } of (await this.status()).instances) {
-        assert.deepEqual((await this.sql(name, variable)).rows, [["0"]], `${name} is still delayed`);
-      }
-    });
-    assert.match(text, /\b[1-9]\d* of \d+ reads returned a stale value.*\b0 of 3 reads returned a stale value/s);
-  }
-
-  /** Waits until the lock table inside `scope` shows a lock with these holders and waiters. */
-  async showsLock(scope, lock, holders, waiters) {
-    const table = this.page.locator(`${scope} .locks`);
-    await table.scrollIntoViewIfNeeded();
-    const cell = (column, hasText) => ({ has: this.page.locator(`td:nth-of-type(${column})`, { hasText }) });
-    await table.locator("tr", { hasText: lock }).filter(cell(1, holders)).filter(cell(2, waiters)).waitFor();
-  }
-
-  /** Checks that the page shows each kind of lock with its holder on one instance and its waiter on another. */
-  async showsHoldersAndWaiters(holder, waiter, cases) {
-    await this.sql(holder, "CREATE TABLE locked (id INT PRIMARY KEY) SELECT 7 AS id");
-    for (const [lock, take, request] of cases) {
-      assert.equal((await this.sql(holder, take, "holder", false)).error, null);
-      const waiting = this.sql(waiter, request, "waiter");
-      await this.showsLock(
-        "#locks",
-        lock,
-        new RegExp(`^${holder} conn[^)]*\\)$`),
-        new RegExp(`^${waiter} conn[^)]*\\)$`),
-      );
-      await this.sql(holder, "DO 0", "holder");
-      assert.equal((await waiting).error, null);
-    }
-    await this.page.locator("#locks").getByText("No session holds a lock.").waitFor();
-  }
-
-  /** Runs a statement through the console's API. By default, the connection is closed afterwards. */
-  async sql(endpoint, sql, session = "test", last = true) {
-    const data = { session, endpoint, sql, last };
-    return (await this.page.request.post(new URL("v1/sql", this.page.url()).href, { data })).json();
-  }
-
-  well() {
-    return well(this.page);
-  }
-
-  async down() {
-    await this.page?.close();
-    await this.play("down");
-    await rm(this.directory, { recursive: true, force: true });
-    assert.deepEqual(this.errors, [], "errors in the page");
-  }
-}
 
 describe("single-master", () => {
   const cluster = new Cluster();
@@ -199,7 +45,7 @@ describe("single-master", () => {
 
   test("fault rules, a user's errors and the realism settings are shown", async () => {
     const section = cluster.page.locator("#faults");
-    const sql = (text) => cluster.page.evaluate(async (one) => (await import("./dom.js")).query("cluster", one), text);
+    const sql = (text) => cluster.page.evaluate(async (one) => (await import("./api.js")).query("cluster", one), text);
     await sql("CREATE TABLE aimed (id INT); ALTER SYSTEM SIMULATE ERROR 1213 BEFORE WRITE ON aimed");
     await assert.rejects(sql("INSERT INTO aimed VALUES (1)"), /Deadlock/);
     await sql("INSERT INTO aimed VALUES (1)");
@@ -209,8 +55,11 @@ describe("single-master", () => {
     await section.getByRole("button", { name: "Apply the settings" }).click();
     await section.getByText("active settings").waitFor();
     assert.deepEqual(await sql("SELECT @@borealis_stale_endpoint_seconds"), [["20"]]);
+    await cluster.page.reload();
+    await cluster.page.locator("#active-realism", { hasText: "staleEndpointSeconds=20" }).waitFor();
     await section.getByRole("button", { name: "Turn off" }).click();
     await section.getByText("off: no simulated").waitFor();
+    await cluster.page.locator("#active-realism").waitFor({ state: "hidden" });
   });
 
   test("the page links to no other site and offers a mysql command without the password", async () => {
@@ -244,36 +93,123 @@ describe("single-master", () => {
     await cluster.showsHoldersAndWaiters(name, name, [NAMED_LOCK, TABLE_LOCK, ROW_LOCK]);
   });
 
-  test("every fault is seen at once, and mended", async () => {
-    const replica = (await cluster.status()).instances.find((one) => one.role === "reader").name;
-    const faults = [
-      ["Kill", "dead", "Start"],
-      ["Stop", "stopped", "Start"],
-      ["Pause", "paused", "Resume"],
-      ["Partition", "cut", "Heal partition"],
-    ];
-    for (const name of [replica, "shop-storage-1"]) {
-      for (const [fault, state, remedy] of faults) {
-        await cluster.press(name, fault);
-        await cluster.page.locator(`.member[data-key="${name}"][data-state="${state}"]`).waitFor();
-        await cluster.press(name, remedy);
-        await cluster.well();
+  const health = () => cluster.health();
+
+  test("the page starts and ends each fault of `break`, and shows the health of `status`", async () => {
+    const replica = await cluster.instance("reader");
+    await showsEachFault(cluster.page, health, [
+      [replica, "keep-down", "kept down", /^Degraded.* 2 of 3 instances .* is kept down/],
+      [replica, "freeze", "frozen", /^Degraded.* 2 of 3 instances .* is frozen/],
+      [replica, "isolate", "isolated", /^Degraded.* is isolated/],
+      ["shop-storage-1", "isolate-inbound", "isolated (inbound)", /^Degraded.*shop-storage-1 is isolated \(inbound/],
+      ["zone-3", "isolate-outbound", "isolated (outbound)", /^Degraded.*shop-storage-5 is isolated \(outbound/],
+    ]);
+  });
+
+  test("a fault of a command marks only its node, and the page recovers that node", async () => {
+    for (const name of [await cluster.instance("reader"), "shop-storage-1"]) {
+      for (const [command, state] of [
+        ["kill", "dead"],
+        ["stop", "stopped"],
+        ["pause", "paused"],
+        ["partition", "partitioned"],
+      ]) {
+        await cluster.play(command, name);
+        await showsHealth(cluster.page, health, /^Degraded/);
+        assert.equal(await cluster.member(name).locator(".state").textContent(), state);
+        assert.equal(await cluster.page.locator('.member:not([data-state="ready"])').count(), 1);
+        assert.equal(await cluster.page.locator(".failover").count(), 0);
+        await cluster.press(name, "Recover");
+        await showsHealth(cluster.page, health, /^Healthy/);
       }
     }
-    await cluster.press("shop-storage-2", "Erase disk");
+    await cluster.press("shop-storage-2", "Erase disk", /^Erase the disk of shop-storage-2\?$/);
     await cluster.well();
   });
 
+  test("one recovery ends every kind of fault, including fault rules", async () => {
+    await cluster.sql("cluster", "ALTER SYSTEM SIMULATE ERROR 1213 BEFORE WRITE ON aimed");
+    await cluster.play("break", "isolate", "shop-storage-0", "--for", "120s");
+    await cluster.play("break", "freeze", "shop-storage-1", "--for", "24h");
+    const end = /^2[34] h \d+ min left, until \d{4}-\d\d-\d\d \d\d:\d\d:\d\d\sUTC$/;
+    await cluster.member("shop-storage-1").getByText(end).waitFor();
+    await cluster.play("partition", "shop-0", "shop-storage-5", "--one-way");
+    await cluster.page.getByText("A network partition blocks shop-0 → shop-storage-5.").waitFor();
+    await cluster.play("pause", "shop-storage-0");
+    await cluster.play("kill", "shop-storage-2");
+    await showsHealth(cluster.page, health, /^Unavailable: writes fail because 3 of 6/);
+    await recoverAll(cluster.page);
+    assert.equal((await health()).state, "healthy");
+    assert.equal((await cluster.sql("cluster", "INSERT INTO aimed VALUES (2)")).error, null);
+  });
+
+  test("the action `heal` ends an isolation", async () => {
+    await cluster.play("break", "isolate", "shop-storage-0", "--for", "120s");
+    assert.match((await cluster.post("v1/actions", { action: "heal" })).done, /no longer isolated/);
+    await showsHealth(cluster.page, health, /^Healthy/);
+  });
+
+  test("the failover of an isolated writer is timed from the start of the fault", async () => {
+    const writer = await cluster.instance("writer");
+    await cluster.play("break", "isolate", "writer", "--for", "120s");
+    const failover = cluster.page.locator(".failover", { hasText: `the writer ${writer} became unreachable at` });
+    // The replicas wait for more than a second of silence.
+    await failover.locator(".noticed .after", { hasText: /after (\d+\.\d\d\ss|[5-9]\d\d\sms)/ }).waitFor();
+    await showsHealth(cluster.page, health, new RegExp(`^Degraded.* ${writer} is isolated`));
+    await recoverAll(cluster.page);
+  });
+
+  test("a double click kills one writer, even if its second click comes after the failover", async () => {
+    const [{ page }, writer] = [cluster, await cluster.instance("writer")];
+    const sent = [];
+    const record = (request) => request.url().endsWith("v1/actions") && sent.push(request.postDataJSON());
+    page.on("request", record);
+    await cluster.button("Kill the writer").click();
+    await showsHealth(page, health, /^Degraded/);
+    await page.locator("#controls:not([aria-disabled]) #kill-writer:enabled").hover();
+    await page.mouse.down({ clickCount: 2 });
+    await page.mouse.up({ clickCount: 2 });
+    await recoverAll(page);
+    page.off("request", record);
+    assert.deepEqual(sent, [{ action: "kill", name: writer }, { action: "recover" }]);
+  });
+
+  test("a failed request is reported in the user's terms, and frees its controls", async () => {
+    const { page } = cluster;
+    await page.route("**/v1/actions", (route) => route.abort(), { times: 2 });
+    for (const [button, output] of [
+      ["Create a snapshot", "#past-outcome"],
+      ["Kill the writer", "#outcome"],
+    ]) {
+      await cluster.button(button).click();
+      await page.locator(output, { hasText: "The action failed: the console did not respond" }).waitFor();
+    }
+    assert.equal(await page.locator("[aria-disabled]").count(), 0);
+    assert.ok(await cluster.button("Clone the current state").isEnabled());
+    for (const [action, reason] of [
+      [{ action: "kill" }, /^invalid request: missing field `name`/],
+      [{ action: "break", kind: "freeze", name: "shop-0", for: "25h" }, /must be a duration from 1s to 24h/],
+      [{ action: "break", kind: "freeze", name: "shop-9", for: "5s" }, /^unknown process "shop-9"/],
+      [{ action: "recover", name: "shop-9" }, /^unknown process "shop-9"/],
+    ]) {
+      assert.match((await cluster.post("v1/actions", action)).refused, reason);
+    }
+  });
+
+  test("a sixth tab loads, and the first one can still act", async () => {
+    const tabs = await Promise.all(Array.from({ length: 5 }, () => cluster.open({}, cluster.page.context())));
+    assert.doesNotMatch(tabs[0].url(), /key=/);
+    await recoverAll(cluster.page);
+    await Promise.all(tabs.map((tab) => tab.close()));
+  });
+
   test("a failover is told step by step", async () => {
+    const killed = await cluster.instance("writer");
     await cluster.page.getByRole("button", { name: "Kill the writer" }).click();
     const failover = cluster.page.locator(".failover").first();
     await failover.getByText("Replica promoted", { exact: true }).waitFor();
-    await failover
-      .filter({ hasText: "shop-0" })
-      .or(failover.filter({ hasText: "shop-1" }))
-      .first()
-      .waitFor();
-    await cluster.page.getByRole("button", { name: "Recover all nodes" }).click();
+    await failover.filter({ hasText: new RegExp(`^${killed} → shop-\\d: promoted`) }).waitFor();
+    await recoverAll(cluster.page);
     await cluster.well();
     const writer = (await cluster.status()).instances.find((one) => one.role === "writer").name;
     await cluster.page.getByRole("button", { name: "Start a planned failover" }).click();
@@ -309,20 +245,37 @@ describe("single-master", () => {
         .waitFor();
       const [outer, row] = [await log.boundingBox(), await log.locator(".failed").last().boundingBox()];
       assert.ok(row.y >= outer.y && row.y + row.height <= outer.y + outer.height);
+      assert.doesNotMatch(await log.textContent(), /rustls|Error \{|https?:/);
     });
-    assert.match(text, /after the kill/);
+    assert.match(text, /after the kill.*The table has all \d+ acknowledged orders/);
   });
 
   test("lesson: a connection pool keeps using the old writer", async () => {
-    const text = await cluster.learn("A connection pool keeps using the old writer", async () => {
+    const inspect = async () => {
       assert.deepEqual(await cluster.page.locator(".apart h5").allTextContents(), ["Default pool", "Evicting pool"]);
       const width = await cluster.page
         .locator(".requests code")
         .first()
         .evaluate((code) => code.clientWidth);
       assert.ok(width > 400, `the SQL is ${width} pixels wide`);
-    });
+    };
+    // The user is slow: the evicting pool has written many orders before the click.
+    const waitForOrders = async (step) => {
+      if (step !== 3) return;
+      const row = cluster.page.locator(".apart > :last-child li.failed ~ li:not(.failed) .repeats");
+      await row.filter({ hasText: /^(1[5-9]|[2-9]\d) requests/ }).waitFor();
+    };
+    const text = await cluster.learn("A connection pool keeps using the old writer", inspect, waitForOrders);
+    assert.ok(Number(text.match(/the evicting pool has inserted (\d+) orders/)[1]) >= 15, text);
     assert.match(text, /The default pool has inserted 0 orders and received [1-9]/);
+  });
+
+  test("a reload restores the settings of a lesson", async () => {
+    const delay = async () => (await cluster.sql("shop-1", "SELECT @@borealis_stale_endpoint_seconds")).rows[0][0];
+    await cluster.beginLesson("A connection pool keeps using the old writer", "Start both pools");
+    assert.equal(await delay(), "8");
+    await cluster.page.reload();
+    await eventually(async () => assert.equal(await delay(), "0"));
   });
 
   test("lesson: stale reads", () => cluster.showsStaleReads());
@@ -350,34 +303,56 @@ describe("single-master", () => {
 
   test("lesson: recover a dropped table", async () => {
     assert.match(await cluster.learn("Recover a dropped table"), /The table is back with [1-9]\d* order/);
+    assert.ok(await cluster.page.locator("#selection").isHidden());
   });
 
-  test("one keeps, clones and goes back on the line of time, with the keyboard", async () => {
+  test("snapshots are listed, and a restore asks first and names its snapshot", async () => {
+    const { page } = cluster;
+    const said = (text) => page.locator("#past-outcome", { hasText: text }).waitFor();
+    await cluster.sql("cluster", "CREATE TABLE versions (number INT) SELECT 1 AS number");
+    await cluster.button("Create a snapshot").dblclick();
+    await said("Created snapshot snapshot-1");
+    await cluster.sql("cluster", "UPDATE versions SET number = 2");
+    await cluster.button("Create a snapshot").press("Enter");
+    await said("Created snapshot snapshot-2");
+    const version = async () => (await cluster.sql("cluster", "SELECT number FROM versions")).rows[0][0];
+    await cluster.button("Restore snapshot-1").click();
+    await cluster.button("Cancel").click();
+    assert.equal(await version(), "2");
+    await cluster.button("Restore snapshot-1").press("Enter");
+    await confirm(page, /^Restore shop to the snapshot snapshot-1 of /);
+    await said("Restored the cluster to snapshot-1");
+    await cluster.well();
+    assert.equal(await version(), "1");
+  });
+
+  test("a clone has its own title, and a backtrack goes to the point that it has named", async () => {
     const line = cluster.page.getByRole("region", { name: "Backtrack and snapshots" });
     const press = (name) => line.getByRole("button", { name }).press("Enter");
     const said = (text) => line.getByRole("status").filter({ hasText: text }).waitFor();
-    await press("Create a snapshot");
-    await said("Created snapshot");
-    const moment = line.getByRole("slider", { name: "Target time" });
-    await moment.press("ArrowLeft");
-    const chosen = await moment.getAttribute("aria-valuetext");
-    await press(`Clone from ${chosen}`);
+    await line.getByRole("slider", { name: "Target time" }).press("ArrowLeft");
+    await press("Clone from the selected time");
     await said("The clone is running on its own ports");
-    const clone = await browser.newPage();
+    const clone = await cluster.page.context().newPage();
     await clone.goto(await line.getByRole("link").getAttribute("href"));
     await well(clone);
+    assert.match(await clone.title(), /^shop \(copy at 127\.0\.0\.1:\d+\)/);
     await clone.close();
-    await run(node, ["playground", "down", "--data-dir", path.join(cluster.directory, "clones/1")]);
-    await press(/^Snapshot snapshot-1,/);
-    await press("Restore snapshot snapshot-1");
-    await said("Restored the cluster to snapshot-1");
+    await playground("down", "--data-dir", path.join(cluster.directory, "clones/1"));
+    await press("Backtrack to the selected time");
+    const question = await confirm(cluster.page, /^Backtrack shop to \d{4}-.*\.\d{3}Z\?$/);
+    await said("Restored the cluster to");
+    const [asked, restored] = [question, await line.getByRole("status").textContent()].map((text) =>
+      Date.parse(text.match(/ to (\d{4}-\S+Z)/)[1]),
+    );
+    assert.equal(restored, asked);
     await cluster.well();
   });
 
   test("it paints its picture", { skip: !process.env.PICTURE }, async () => {
     const page = await cluster.open({ viewport: { width: 1180, height: 1240 } });
     await learn(page, "The writer fails", async () => {
-      const { y, height } = await page.locator("#orders").boundingBox();
+      const { y, height } = await page.locator("#controls").boundingBox();
       const clip = { x: 0, y: 0, width: 1180, height: y + height + 16 + (await page.evaluate(() => scrollY)) };
       await page.evaluate(() => scrollTo(0, 0));
       await page.screenshot({ path: process.env.PICTURE, fullPage: true, clip });
@@ -393,6 +368,14 @@ describe("single-master", () => {
     await page.close();
   });
 
+  test("the header does not cover the title of a section", async () => {
+    const page = await cluster.open({ viewport: { width: 790, height: 700 } });
+    await page.getByRole("link", { name: "Locks" }).click();
+    const [header, title] = await Promise.all(["header", "#locks-title"].map((one) => page.locator(one).boundingBox()));
+    assert.ok(title.y >= header.y + header.height, `the title is at ${title.y}`);
+    await page.close();
+  });
+
   test("strangers get nothing", async () => {
     const { origin } = new URL((await cluster.status()).console);
     for (const [place, options] of [
@@ -400,6 +383,8 @@ describe("single-master", () => {
       ["/v1/cluster", {}],
       ["/v1/account", {}],
       ["/v1/locks", {}],
+      ["/v1/restore-point", {}],
+      ["/lesson/begin", { method: "POST", body: "{}" }],
       ["/?key=wrong", {}],
       ["/v1/actions", { method: "POST", body: "{}" }],
     ]) {
@@ -428,6 +413,35 @@ describe("multi-master", () => {
     assert.deepEqual(await cluster.sections(), titles);
     assert.equal(await cluster.page.getByRole("button", { name: /Kill the writer|planned failover/ }).count(), 0);
     await cluster.offersOtherMode("The writer fails", "single-master");
+  });
+
+  test("a default playground can isolate a node", () =>
+    showsEachFault(cluster.page, () => cluster.health(), [["orders-2", "isolate", "isolated", /^Degraded/]]));
+
+  test("a reload rolls back the transactions of a lesson, and a lost session fails its step", async () => {
+    await cluster.beginLesson("Two writers update the same row", "Begin both transactions");
+    await cluster.page.reload();
+    const locks = async () => (await cluster.page.request.get(new URL("v1/locks", cluster.page.url()).href)).json();
+    await eventually(async () => assert.deepEqual((await locks()).locks, []), 20_000);
+    await cluster.beginLesson("Two writers update the same row", "Begin both transactions");
+    await cluster.play("kill", "orders-1");
+    await cluster.play("start", "orders-1");
+    await cluster.well();
+    await cluster.button("Commit both transactions").click();
+    assert.match(await cluster.page.getByRole("alert").textContent(), /Customer B: the connection .* was lost/);
+    assert.doesNotMatch(await cluster.page.locator(".steps").textContent(), /no update was lost/);
+    await cluster.play("break", "isolate", "orders-2", "--for", "120s");
+    await endLesson(cluster.page);
+    assert.equal((await cluster.health()).state, "healthy");
+  });
+
+  test("a lesson on another page ends this page's lesson", async () => {
+    await cluster.beginLesson("Two writers update the same row", "Begin both transactions");
+    const other = await cluster.open();
+    assert.match((await learn(other, "Two writers update the same row")).join("\n"), /The quantity is now 9/);
+    await other.close();
+    assert.match(await cluster.page.getByRole("alert").textContent(), /This lesson has ended/);
+    await cluster.button("End lesson").click();
   });
 
   test("lesson: a client moves to another writer", async () => {

@@ -1,10 +1,13 @@
-// The page lives on one stream of events; each says how something is now.
+// Passes each event of the server to the modules that draw it. An event holds the whole current state of its subject.
+import { newSession } from "./api.js";
 import * as charts from "./charts.js";
 import * as conflicts from "./conflicts.js";
 import * as connect from "./connect.js";
+import * as controls from "./controls.js";
 import { byId, find, say } from "./dom.js";
 import * as failovers from "./failovers.js";
 import * as faults from "./faults.js";
+import * as lesson from "./lesson.js";
 import * as lessons from "./lessons.js";
 import * as locks from "./locks.js";
 import * as past from "./past.js";
@@ -22,30 +25,48 @@ theme.addEventListener("change", () => {
 });
 paint();
 
-const events = new EventSource("v1/events");
-/**
- * @param {string} name
- * @param {...((now: any) => void)} takers
- */
-const on = (name, ...takers) =>
-  events.addEventListener(name, ({ data }) => {
-    const now = JSON.parse(data);
-    for (const take of takers) take(now);
-  });
-on("cluster", topology.draw, connect.see, writes.see, conflicts.see, failovers.see, past.see, charts.see, lessons.see);
-on("cluster", locks.see, faults.see);
-on("conflicts", conflicts.draw);
-on("story", failovers.draw, charts.mark, past.hear, lessons.hear);
-on("past", past.draw);
-on("figures", topology.count, charts.count);
-events.addEventListener("open", () => {
-  document.body.classList.remove("alone");
-});
-events.addEventListener("error", () => {
-  document.body.classList.add("alone");
+// The header wraps, so a link to a section must leave room for its current height.
+const header = find(document, "header", HTMLElement);
+new ResizeObserver(() => {
+  document.documentElement.style.setProperty("--header-height", `${header.offsetHeight}px`);
+}).observe(header);
+
+function showDisconnected() {
+  document.body.classList.add("disconnected");
   say(
     byId("health"),
     "The connection to the console was lost. Check that the cluster is still running. Reconnecting …",
   );
-  byId("health").dataset.mood = "bad";
+  byId("health").dataset.state = "unavailable";
+}
+
+const showConnected = () => document.body.classList.remove("disconnected");
+
+/** @type {Record<string, ((data: any) => unknown)[]>} */
+const HANDLERS = {
+  cluster: [
+    showConnected,
+    topology.draw,
+    ...[controls, connect, writes, conflicts, failovers, past, charts, lesson, lessons, locks, faults].map(
+      ({ see }) => see,
+    ),
+  ],
+  conflicts: [conflicts.draw],
+  story: [failovers.draw, charts.mark, past.hear, lesson.hear],
+  past: [past.draw],
+  figures: [topology.count, charts.count],
+  disconnected: [showDisconnected],
+  // A restarted playground has a new access key. The server responds with the login form.
+  "logged-out": [() => location.reload()],
+};
+
+// Some mobile browsers have no shared workers.
+const canShare = "SharedWorker" in window;
+const channelName = canShare ? location.pathname : newSession();
+new BroadcastChannel(channelName).addEventListener("message", ({ data: { name, data } }) => {
+  const parsed = JSON.parse(data);
+  for (const handle of HANDLERS[name]) handle(parsed);
 });
+/** Exported so that the worker is not garbage-collected. */
+export const worker = new (canShare ? SharedWorker : Worker)("events.js", { name: channelName, type: "module" });
+worker.addEventListener("error", () => say(byId("health"), "The page has not loaded completely. Reload it."));

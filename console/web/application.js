@@ -1,20 +1,18 @@
 // An application for the lessons: its clients write and read through the cluster's endpoints, one request after the other.
-// A lost connection is opened again with the next request, as a pool does.
-import { clock, counted, h, milliseconds, newSession, sql } from "./dom.js";
+// Only a client's routine opens a lost connection again, as a pool does. Any other request on a lost connection fails.
+import { messageOf } from "./api.js";
+import { clock, counted, h, milliseconds, wait } from "./dom.js";
 
 export const PAUSE = 150; // milliseconds between two requests of a client
 const SHOWN = 60;
 const SERVER_SHUTDOWN = 1053;
-
-/** @param {number} time */
-export const wait = (time) => new Promise((done) => setTimeout(done, time));
 
 /**
  * What it asks for the n-th time, and after which answers it gives its connection up.
  * A client with `hosts` moves to the next endpoint in that list when it loses its connection.
  * @typedef {{ name: string, endpoint: string, hosts?: string[], ask: (number: number) => string, leaves?: (answer: Answer) => boolean }} Client
  */
-/** @typedef {Answer & { at: number, ended: number, client: string, sql: string, stale?: boolean }} Request */
+/** @typedef {Answer & { at: number, ended: number, client: string, sql: string, number?: number, stale?: boolean }} Request */
 /**
  * A row of the request log: consecutive requests of one client that had the same outcome.
  * @typedef {{ element: HTMLElement, outcome: string, since: number, repeats: number, slowest: number }} Row
@@ -22,18 +20,18 @@ export const wait = (time) => new Promise((done) => setTimeout(done, time));
 
 export class Application {
   /**
+   * @param {(statement: Statement) => Promise<Answer>} execute
    * @param {Client[]} clients
    * @param {boolean} apart whether each has a list of its own
    */
-  constructor(clients, apart = false) {
+  constructor(execute, clients, apart = false) {
+    this.execute = execute;
     this.clients = clients;
     /** @type {Request[]} */
     this.requests = [];
     this.running = false;
-    /** Sessions are not shared with earlier lessons, whose connections may be broken or inside a transaction. */
-    this.id = newSession();
-    /** @type {Map<string, [session: string, endpoint: string]>} */
-    this.sessions = new Map();
+    /** @type {Map<string, string>} The connection of each client to each endpoint. */
+    this.connections = new Map();
     /** @type {Map<string, Row>} The latest row of each client. */
     this.rows = new Map();
     const list = (of = "the application") => h("ol", { className: "requests", "aria-label": `Requests of ${of}` });
@@ -48,14 +46,11 @@ export class Application {
 
   start() {
     this.running = true;
-    this.done = Promise.all(this.clients.map((client) => this.serve(client)));
+    for (const client of this.clients) void this.serve(client);
   }
 
-  async stop() {
+  stop() {
     this.running = false;
-    await this.done;
-    // Closing a connection rolls back its transaction and releases its locks.
-    await Promise.all([...this.sessions.values()].map(([session, endpoint]) => sql(session, endpoint, "DO 0", true)));
   }
 
   /**
@@ -65,9 +60,16 @@ export class Application {
    * @returns {Promise<Request>}
    */
   async send(client, endpoint, text, last = false) {
-    const [session, at] = [`${this.id} ${client}`, Date.now()];
-    this.sessions.set(`${client} ${endpoint}`, [session, endpoint]);
-    const answer = await sql(session, endpoint, text, last);
+    const [key, at] = [`${client} ${endpoint}`, Date.now()];
+    const statement = { session: client, endpoint, sql: text, last, connection: this.connections.get(key) };
+    /** @type {Answer} */
+    const answer = await this.execute(statement).catch((error) => ({
+      error: { text: messageOf(error) },
+      rows: [],
+      columns: [],
+      milliseconds: Date.now() - at,
+    }));
+    if (answer.connection) this.connections.set(key, answer.connection);
     return { ...answer, at, ended: Date.now(), client, sql: text };
   }
 
@@ -75,7 +77,11 @@ export class Application {
   async serve(client) {
     for (let number = 1; this.running; number++) {
       const request = await this.send(client.name, client.endpoint, client.ask(number));
-      if (client.leaves?.(request)) await this.send(client.name, client.endpoint, "DO 0", true);
+      request.number = number;
+      const leaves = client.leaves?.(request);
+      if (leaves) await this.send(client.name, client.endpoint, "DO 0", true);
+      if (leaves || (request.error && !request.error.code))
+        this.connections.delete(`${client.name} ${client.endpoint}`);
       const { hosts, endpoint } = client;
       const moves = hosts && request.error && (request.error.code ?? SERVER_SHUTDOWN) === SERVER_SHUTDOWN;
       if (moves) client.endpoint = hosts[(hosts.indexOf(endpoint) + 1) % hosts.length];
@@ -141,8 +147,7 @@ export class Application {
 /** @param {Request} request */
 function result({ error, rows, stale }) {
   if (error?.code) return `Error ${error.code}: ${error.text}`;
-  // The server's MySQL driver wraps its message in the name of a type: "IoError { server disconnected }".
-  if (error) return `Connection error: ${error.text.replace(/^\w+ \{ (.*) \}$/, "$1")}`;
+  if (error) return `Connection error: ${error.text}`;
   const text = rows.map((row) => row.join(", ")).join("; ");
   return rows.length ? `${stale ? "Stale result" : "Result"}: ${text.slice(0, 80)}` : "OK";
 }

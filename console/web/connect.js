@@ -1,4 +1,5 @@
 // A `mysql` command that connects to this cluster. The password is never sent to the page.
+import { request } from "./api.js";
 import { byId, command, h, onKubernetes, sync } from "./dom.js";
 import { explained } from "./terms.js";
 
@@ -20,7 +21,7 @@ export async function see({ endpoints, members }) {
   const usable = (/** @type {Endpoint} */ { name }) =>
     name === "cluster" || members.some((member) => member.name === name && member.state === "ready");
   endpoint = endpoints.find(usable) ?? endpoints[0];
-  account ??= await fetch("v1/account").then((response) => (response.ok ? response.json() : undefined));
+  account ??= await request("v1/account").catch(() => undefined);
   if (!account || !endpoint) return;
   const { user, database } = account;
   const words = ["mysql", "-h", endpoint.host, "-P", String(endpoint.port), "-u", user, "-p", database];

@@ -118,71 +118,18 @@ export function command(text) {
   return h("div", { className: "command" }, code, button);
 }
 
+// All times are in UTC, as in the output of the commands and in the logs.
 /** @param {number} at */
-export const clock = (at) =>
-  new Date(at).toLocaleTimeString(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit" });
+export const clock = (at) => `${new Date(at).toISOString().slice(11, 19)}\u00a0UTC`;
 
 /**
- * @param {string} path
- * @param {object} body
+ * A time, with its date unless that is today's.
+ * @param {number} at
  */
-async function post(path, body) {
-  const response = await fetch(path, {
-    method: "POST",
-    headers: { "Content-Type": "application/json" },
-    body: JSON.stringify(body),
-  });
-  if (response.headers.get("Content-Type")?.startsWith("application/json")) return response.json();
-  return { refused: await response.text() };
+export function timeOf(at) {
+  const [day, today] = [at, Date.now()].map((time) => new Date(time).toISOString().slice(0, 10));
+  return day === today ? clock(at) : `${day} ${clock(at)}`;
 }
 
-/** The prefix of the message for an action that the server refused. */
-export const FAILED = "The action failed: ";
-
-/**
- * Does something to the cluster; answers with a sentence.
- * @param {string} action
- * @param {object} about
- * @returns {Promise<string>}
- */
-export async function act(action, about = {}) {
-  const answer = await post("v1/actions", { action, ...about });
-  return answer.done ?? FAILED + answer.refused;
-}
-
-/**
- * Like `act`, but throws if the server refuses, so that a lesson does not wait for an effect that never comes.
- * @param {string} action
- * @param {object} about
- */
-export async function actOrThrow(action, about = {}) {
-  const answer = await post("v1/actions", { action, ...about });
-  if (answer.done === undefined) throw new Error(answer.refused);
-}
-
-/**
- * One statement in a session of that name at that endpoint.
- * @param {string} session
- * @param {string} endpoint
- * @param {string} text
- * @param {boolean} last whether the session's connection is closed after it
- * @returns {Promise<Answer>}
- */
-export async function sql(session, endpoint, text, last = false) {
-  const answer = await post("v1/sql", { session, endpoint, sql: text, last });
-  return answer.refused ? { error: { text: answer.refused }, rows: [], columns: [], milliseconds: 0 } : answer;
-}
-
-/** A name for a new session. Every page of a console shares one set of sessions. */
-export const newSession = () => Math.random().toString(36).slice(2);
-
-/**
- * Runs one statement on a connection of its own, and throws if the statement fails.
- * @param {string} endpoint
- * @param {string} text
- */
-export async function query(endpoint, text) {
-  const { rows, error } = await sql(newSession(), endpoint, text, true);
-  if (error) throw new Error(error.text);
-  return rows;
-}
+/** @param {number} time in milliseconds */
+export const wait = (time) => new Promise((done) => setTimeout(done, time));

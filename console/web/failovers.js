@@ -3,7 +3,7 @@ import { byId, clock, find, h, milliseconds, say, showSection, sync } from "./do
 
 const CAUSES = {
   ended: "exited",
-  paused: "was paused",
+  paused: "was frozen",
   unreachable: "became unreachable",
   resigned: "stepped down",
 };
@@ -58,7 +58,10 @@ function change(element, failover) {
   const way = to && taken !== null ? `${to}: promoted after ${milliseconds(taken)}` : "…";
   say(find(element, "h3", HTMLElement), `${from} → ${way}`);
   // The cause can change while the failover is in progress.
-  say(find(element, "p", HTMLElement), `${describe(failover)} at ${clock(failover.at)}.`);
+  const text = failover.began_earlier
+    ? `${describe(failover)} some time before ${clock(failover.at)}. The times count from the detection, so the outage was longer.`
+    : `${describe(failover)} at ${clock(failover.at)}.`;
+  say(find(element, "p", HTMLElement), text);
   let before = 0;
   for (const [key] of STEPS) {
     const at = failover[key];

@@ -1,13 +1,13 @@
-// Shows the nodes' faults, the fault rules and each user's errors, and changes the realism settings.
-import { act, byId, find, h, milliseconds, say } from "./dom.js";
-import { FAULTS } from "./topology.js";
+// Shows the fault rules, each user's errors and the realism settings, and changes those settings.
+import { runAction } from "./actions.js";
+import { act } from "./api.js";
+import { byId, find, h, milliseconds, say } from "./dom.js";
 
 const POLL_INTERVAL_MS = 1000;
 const tables = byId("fault-tables");
 const settings = find(document, "#realism-settings", HTMLInputElement);
 let isPolling = false;
 let drawn = "";
-let drawnNodeFaults = "";
 
 /**
  * @param {string[]} titles
@@ -49,23 +49,12 @@ async function poll() {
 }
 
 /** @param {string} to */
-async function setRealism(to) {
-  say(byId("realism-outcome"), await act("realism", { to }));
-}
-
-/** @param {Cluster} cluster */
-function drawNodeFaults({ members }) {
-  const rows = members.flatMap(({ name, fault }) =>
-    fault ? [[name, FAULTS[fault.kind], new Date(fault.until).toLocaleTimeString()]] : [],
-  );
-  if (JSON.stringify(rows) === drawnNodeFaults) return;
-  drawnNodeFaults = JSON.stringify(rows);
-  byId("node-faults").replaceChildren(makeTable(["Node", "Fault", "Until"], rows, "No node has a simulated fault."));
-}
+const setRealism = (to) =>
+  runAction(byId("realism"), byId("realism-outcome"), "Applying the settings …", () => act("realism", { to }));
 
 /** @param {Cluster} cluster */
 export function see(cluster) {
-  drawNodeFaults(cluster);
+  say(byId("active-realism"), cluster.realism ? `Simulating Aurora, ${cluster.realism}` : "");
   byId("realism").hidden = !cluster.actions.includes("realism");
   settings.placeholder = cluster.mode === "MultiMaster" ? "auroraDefaults=true" : "aurora";
 }

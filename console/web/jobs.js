@@ -1,10 +1,11 @@
 // The lesson "A job queue on several writers": the same workers run under both settings of borealis_row_locks.
-import { Application } from "./application.js";
-import { counted, h, milliseconds, query } from "./dom.js";
+import { rowsOf } from "./api.js";
+import { counted, h, milliseconds } from "./dom.js";
+import { check, instances } from "./lesson.js";
 import { lockTable } from "./locks.js";
 
-/** @typedef {import("./lessons.js").Plan} Plan */
-/** @typedef {import("./lessons.js").Lesson} Lesson */
+/** @typedef {import("./lesson.js").Plan} Plan */
+/** @typedef {import("./lesson.js").Lesson} Lesson */
 /** @typedef {import("./application.js").Request} Request */
 /** @typedef {{ name: string, instance: string, job?: string | null }} QueueWorker */
 
@@ -13,23 +14,18 @@ const WORKERS_MAX = 3;
 const CLAIM = "SELECT id FROM lesson_jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
 const CONFLICT = 1213;
 const ADMINISTRATOR = "Administrator";
-/** The console closes an SQL session after one idle minute, which would release the session's locks. */
-const KEEP_ALIVE_MS = 20_000;
 
 /** One pass through the queue. */
 class QueueRun {
   executions = 0;
   conflicts = 0;
 
-  /**
-   * @param {Application} application
-   * @param {string[]} instances
-   */
-  constructor(application, instances) {
-    this.application = application;
-    this.instances = instances;
+  /** @param {Lesson} lesson */
+  constructor(lesson) {
+    this.lesson = lesson;
+    this.application = lesson.application;
     /** @type {QueueWorker[]} */
-    this.workers = instances
+    this.workers = instances()
       .slice(0, WORKERS_MAX)
       .map((instance, index) => ({ name: `Worker ${index + 1}`, instance }));
   }
@@ -39,21 +35,19 @@ class QueueRun {
    * @param {"INSTANCE" | "CLUSTER"} scope
    */
   async start(scope) {
-    // An earlier attempt at this step may have left transactions open.
-    for (const { name, instance } of this.workers) await this.application.send(name, instance, "ROLLBACK");
-    for (const instance of this.instances) await query(instance, `SET GLOBAL borealis_row_locks = '${scope}'`);
+    for (const instance of instances()) await this.lesson.setGlobal(instance, "borealis_row_locks", scope);
     const jobs = Array.from({ length: JOBS }, (_, index) => `(${index + 1})`);
-    await query(this.instances[0], "CREATE TABLE IF NOT EXISTS lesson_jobs (id INT PRIMARY KEY)");
-    await query(this.instances[0], `REPLACE INTO lesson_jobs VALUES ${jobs.join(", ")}`);
+    await this.lesson.query(instances()[0], "CREATE TABLE IF NOT EXISTS lesson_jobs (id INT PRIMARY KEY)");
+    await this.lesson.query(instances()[0], `REPLACE INTO lesson_jobs VALUES ${jobs.join(", ")}`);
     await this.claimJobs();
+    const claimed = new Set(this.workers.map(({ job }) => job)).size;
+    check(claimed === (scope === "CLUSTER" ? this.workers.length : 1), `unexpected claims. ${this.describeClaims()}`);
   }
 
   async claimJobs() {
     for (const worker of this.workers) {
-      await this.application.send(worker.name, worker.instance, "BEGIN");
-      const { rows, error } = await this.application.ask(worker.name, worker.instance, CLAIM);
-      if (error) throw new Error(error.text);
-      worker.job = rows[0]?.[0];
+      rowsOf(await this.application.send(worker.name, worker.instance, "BEGIN"));
+      worker.job = rowsOf(await this.application.ask(worker.name, worker.instance, CLAIM))[0]?.[0];
       if (worker.job) this.executions++;
       else await this.application.send(worker.name, worker.instance, "ROLLBACK");
     }
@@ -70,6 +64,8 @@ class QueueRun {
       }
       await this.claimJobs();
     }
+    const commits = this.executions - this.conflicts;
+    check(commits === JOBS, `${counted(commits, "transaction")} committed for ${JOBS} jobs`);
   }
 
   describeClaims() {
@@ -82,36 +78,18 @@ class QueueRun {
 }
 
 /**
- * Shows the locks beside the steps, and arranges to restore `borealis_row_locks` when the lesson ends.
+ * Starts the application, and shows the locks beside the steps.
  * @param {Lesson} lesson
- * @param {string[]} instances
  */
-async function prepare(lesson, instances) {
-  const scopes = await Promise.all(instances.map((name) => query(name, "SELECT @@GLOBAL.borealis_row_locks")));
-  const application = new Application([]);
-  lesson.run(application);
+function prepare(lesson) {
+  lesson.run();
   const locks = lockTable();
   lesson.requests.prepend(h("h4", {}, "Locks"), locks.element);
-  const keepAlive = setInterval(() => {
-    for (const { name, instance } of new QueueRun(application, instances).workers) {
-      void application.send(name, instance, "DO 0");
-    }
-  }, KEEP_ALIVE_MS);
-  lesson.cleanUp = async () => {
-    clearInterval(keepAlive);
-    locks.remove();
-    // An instance that cannot be reached is restarting, which resets the variable too.
-    await Promise.allSettled(
-      instances.map((name, index) => query(name, `SET GLOBAL borealis_row_locks = '${scopes[index][0][0]}'`)),
-    );
-  };
+  lesson.cleanUp = locks.remove;
 }
 
-/**
- * @param {() => string[]} instances
- * @returns {Plan}
- */
-export function jobQueue(instances) {
+/** @returns {Plan} */
+export function jobQueue() {
   /** @type {QueueRun} */
   let run;
   /** @type {Promise<Request>} The administrator's attempt to cancel a job that is running. */
@@ -129,8 +107,8 @@ export function jobQueue(instances) {
         text: `A table holds ${JOBS} jobs. Each worker connects to a different {instance}, claims a job with \`FOR UPDATE SKIP LOCKED\`, runs the job, and deletes it. The first run uses the default setting, \`borealis_row_locks = INSTANCE\`.`,
         button: "Let each worker claim a job",
         do: async (lesson) => {
-          if (!lesson.application.running) await prepare(lesson, instances());
-          run = new QueueRun(lesson.application, instances());
+          prepare(lesson);
+          run = new QueueRun(lesson);
           await run.start("INSTANCE");
         },
       },
@@ -144,8 +122,9 @@ export function jobQueue(instances) {
         text: () =>
           `${run.describeTotals()} The database is correct, because only one transaction committed for each job. However, a job that sends an email would have sent it several times. Next, the lesson sets \`borealis_row_locks = CLUSTER\` and fills the queue again.`,
         button: "Claim jobs with cluster-wide row locks",
-        do: async ({ application }) => {
-          run = new QueueRun(application, instances());
+        do: async (lesson) => {
+          const { application } = lesson;
+          run = new QueueRun(lesson);
           await run.start("CLUSTER");
           const [{ job }, { instance }] = run.workers;
           await application.send(ADMINISTRATOR, instance, "SET innodb_lock_wait_timeout = 3600");

@@ -1,87 +1,34 @@
-// Lessons: each a few steps. A step says what is going on, does something when its button is pressed, and is over when
-// that has had its effect.
-import { Application, PAUSE, wait } from "./application.js";
-import {
-  act,
-  actOrThrow,
-  byId,
-  command,
-  counted,
-  find,
-  h,
-  milliseconds,
-  onKubernetes,
-  query,
-  say,
-  sync,
-} from "./dom.js";
-import { dropped } from "./dropped.js";
+// The lessons and their menu. `lesson.js` runs them.
+import { act, rowsOf } from "./api.js";
+import { PAUSE } from "./application.js";
+import { byId, command, counted, find, h, milliseconds, onKubernetes, say, sync, wait } from "./dom.js";
+import { droppedTable } from "./dropped.js";
 import { jobQueue } from "./jobs.js";
-import { fate, handOver, isReadOnly, KEEPS, pools, RENEWS, restoreEndpoint, STALE, slowEndpoint } from "./pools.js";
+import { check, cluster, instances, member, serves, startLesson, story } from "./lesson.js";
+import { connectionPools } from "./pools.js";
 import { explained } from "./terms.js";
-import { mend, UNKNOWN, writerOf } from "./topology.js";
 
-/**
- * What a step says, and what its button does; a lesson's last step has none.
- * @typedef {{ text: string | ((lesson: Lesson) => string), button?: string, do?: (lesson: Lesson) => Promise<void> }} Step
- */
-/**
- * A lesson as it is written below: for clusters of which mode, and for those where which action is possible.
- * `instances` and `storage` are the numbers of nodes that it needs, and `manual` is the page to read next.
- * @typedef {{ id: string, title: string, mode?: Cluster["mode"], needs?: string, instances?: number, storage?: number, manual: string, about: string, steps: Step[] }} Plan
- */
+/** @typedef {import("./lesson.js").Plan} Plan */
+/** @typedef {import("./lesson.js").Lesson} Lesson */
+/** @typedef {import("./application.js").Application} Application */
 /** @typedef {import("./application.js").Request} Request */
 /** @typedef {import("./application.js").Client} Client */
 
 const MODES = { SingleMaster: "single-master", MultiMaster: "multi-master" };
 /** The delay, in milliseconds, that the stale-read lesson adds to the instance that it reads from. */
 const READER_DELAY = 300;
+const CONFLICT = 1213;
 const CUSTOMERS = ["Customer A", "Customer B"];
 const SELECT_QUANTITY = "SELECT quantity FROM lesson_inventory WHERE id = 1";
 /** @param {number | string} value */
 const setQuantity = (value) => `UPDATE lesson_inventory SET quantity = ${value} WHERE id = 1`;
 
-let cluster = UNKNOWN;
-/** @type {Story} */
-let story = { failovers: [], changes: [] };
-/** @type {Lesson | null} */
-let running = null;
-/** @type {Lesson | null} A lesson that has ended and is still undoing its changes. */
-let cleaningUp = null;
-const waiting = new Set();
-
-const news = () => new Promise((done) => waiting.add(done));
-function told() {
-  for (const done of waiting) done();
-  waiting.clear();
-}
-/** @param {Cluster} now */
-export function see(now) {
-  cluster = now;
+export function see() {
   const fitting = LESSONS.toSorted((one, other) => Number(needsOtherMode(one)) - Number(needsOtherMode(other)));
   sync(byId("lesson-list"), fitting, (lesson) => lesson.id, makeCard, changeCard);
   sync(byId("other-mode"), [cluster.mode], String, makeOtherMode);
-  told();
-}
-/** @param {Story} now */
-export function hear(now) {
-  story = now;
-  told();
 }
 
-/**
- * Waits for something to be true of the cluster, its story or the application; looks again whenever there is news.
- * @param {() => unknown} condition
- */
-async function until(condition) {
-  while (!condition()) await Promise.race([news(), wait(100)]);
-}
-
-/** @param {string} name */
-const member = (name) => cluster.members.find((one) => one.name === name);
-/** @param {string} name */
-const serves = (name) => member(name)?.state === "ready";
-const instances = () => cluster.members.filter((one) => one.instance).map((one) => one.name);
 /** @param {string} zone */
 const inZone = (zone) => cluster.members.filter((one) => !one.instance && one.zone === zone).map((one) => one.name);
 
@@ -101,30 +48,50 @@ function inWords(requests) {
  */
 const order = (client) => (number) => `INSERT INTO lesson_orders (client, number) VALUES ('${client}', ${number})`;
 
-/** @param {string} endpoint */
-async function tables(endpoint) {
+/**
+ * @param {Lesson} lesson
+ * @param {string} endpoint
+ */
+async function resetTables(lesson, endpoint) {
   for (const text of [
     "CREATE TABLE IF NOT EXISTS lesson_orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, client VARCHAR(20) NOT NULL, number INT NOT NULL)",
+    "DELETE FROM lesson_orders",
     "CREATE TABLE IF NOT EXISTS lesson_inventory (id INT PRIMARY KEY, quantity INT NOT NULL)",
     "REPLACE INTO lesson_inventory VALUES (1, 10)",
   ]) {
-    await query(endpoint, text);
+    await lesson.query(endpoint, text);
   }
 }
 
 /**
- * Begins to write; the lesson goes on once the application has been served a few times.
- * @param {() => Client[]} clients
+ * Starts the application, and waits until each client has written a few orders.
+ * @param {Lesson} lesson
+ * @param {Client[]} clients
  * @param {boolean} apart whether each has a list of its own
- * @returns {(lesson: Lesson) => Promise<void>}
  */
-const begin =
-  (clients, apart = false) =>
-  async (lesson) => {
-    await tables(clients()[0].endpoint);
-    lesson.run(new Application(clients(), apart));
-    await until(() => lesson.served().length >= 5);
-  };
+async function begin(lesson, clients, apart = false) {
+  await resetTables(lesson, clients[0].endpoint);
+  lesson.run(clients, apart);
+  await lesson.until("the application to write", () =>
+    clients.every(({ name }) => lesson.served().filter(({ client }) => client === name).length >= 5),
+  );
+}
+
+/** @param {Lesson} lesson */
+const beginOneClient = (lesson) =>
+  begin(lesson, [{ name: "Application", endpoint: cluster.endpoints[0].name, ask: order("shop") }]);
+
+/**
+ * Checks that the table has every order that the only client has had acknowledged.
+ * @param {Lesson} lesson
+ */
+async function verifyOrders(lesson) {
+  const numbers = lesson.application.requests.filter(({ error }) => !error).map(({ number }) => number);
+  const count = `SELECT COUNT(DISTINCT number) FROM lesson_orders WHERE number IN (${numbers.join(", ")})`;
+  const [[found]] = await lesson.query(lesson.application.clients[0].endpoint, count);
+  check(Number(found) === numbers.length, `the table has only ${found} of ${numbers.length} acknowledged orders`);
+  lesson.finding = `The table has all ${found} acknowledged orders`;
+}
 
 /** The statements that choose how new a read has to be: whatever is at hand, or the present. */
 const levels = () =>
@@ -134,21 +101,20 @@ const levels = () =>
 
 /**
  * Makes an instance fall behind by `READER_DELAY`; without the delay, a browser is too slow to see a stale read.
- * Returns the statement that removes the delay.
+ * Returns the function that removes the delay.
+ * @param {Lesson} lesson
  * @param {string} instance
  */
-async function delay(instance) {
+async function delay(lesson, instance) {
   if (cluster.mode === "SingleMaster") {
-    const variable = "borealis_replica_lag_milliseconds";
-    const [[before]] = await query(instance, `SELECT @@GLOBAL.${variable}`);
-    await query(instance, `SET GLOBAL ${variable} = ${READER_DELAY}`);
-    return `SET GLOBAL ${variable} = ${before}`;
+    const before = await lesson.setGlobal(instance, "borealis_replica_lag_milliseconds", READER_DELAY);
+    return () => lesson.setGlobal(instance, "borealis_replica_lag_milliseconds", before);
   }
   // Replica lag cannot be set in multi-master mode. Slow responses from the storage nodes have the same effect.
   const congestion = (/** @type {number} */ percent) =>
     `ALTER SYSTEM SIMULATE ${percent} PERCENT DISK CONGESTION BETWEEN ${READER_DELAY} AND ${READER_DELAY} MILLISECONDS FOR INTERVAL 30 SECOND`;
-  await query(instance, congestion(100));
-  return congestion(0);
+  await lesson.query(instance, congestion(100), congestion(0));
+  return () => lesson.query(instance, congestion(0));
 }
 
 /**
@@ -174,23 +140,22 @@ async function untilStale(application, writer, reader) {
  * @param {0 | 1} level
  */
 async function compare(lesson, level) {
-  const writer = writerOf(cluster) ?? instances()[0];
+  const writer = cluster.writer ?? instances()[0];
   const reader = instances().find((name) => name !== writer && serves(name));
   if (!reader) throw new Error("the lesson needs a second instance that is ready");
   if (!lesson.application.running) {
-    await tables(writer);
-    lesson.run(new Application([]));
+    await resetTables(lesson, writer);
+    lesson.run();
   }
   const { application } = lesson;
   // The reader must have the table and its row before it falls behind.
-  await application.send("Reader", reader, levels()[1]);
-  await application.send("Reader", reader, SELECT_QUANTITY);
-  await application.send("Reader", reader, levels()[0]);
+  for (const text of [levels()[1], SELECT_QUANTITY, levels()[0]])
+    rowsOf(await application.send("Reader", reader, text));
   const found = { all: 0, old: 0, took: 0 };
-  const undo = await delay(reader);
+  const undo = await delay(lesson, reader);
   try {
     await untilStale(application, writer, reader);
-    await application.ask("Reader", reader, levels()[level]);
+    rowsOf(await application.ask("Reader", reader, levels()[level]));
     // On an overloaded host, a read can start after the delay has passed. Such a read is not stale, so try again.
     while (found.all < 3 || (level === 0 && !found.old && found.all < 20)) {
       const value = String(100 * (level + 1) + ++found.all);
@@ -201,14 +166,11 @@ async function compare(lesson, level) {
       found.took += read.milliseconds;
     }
   } finally {
-    await query(reader, undo);
+    await undo();
   }
-  lesson.reads[level] = found;
+  lesson.finding = `${found.old} of ${found.all} reads returned a stale value, and a read took ${milliseconds(found.took / found.all)} on average.`;
+  check(level === 0 || found.old === 0, lesson.finding);
 }
-
-/** @param {Lesson["reads"][number]} reads */
-const staleReads = ({ all, old, took }) =>
-  `${old} of ${all} reads returned a stale value, and a read took ${milliseconds(took / all)} on average.`;
 
 /** @type {Plan[]} */
 const LESSONS = [
@@ -223,98 +185,43 @@ const LESSONS = [
       {
         text: `The application inserts one order every ${PAUSE} ms. It connects only to the cluster {endpoint}, and does not know about individual instances.`,
         button: "Start the application",
-        do: begin(() => [{ name: "Application", endpoint: "cluster", ask: order("shop") }]),
+        do: beginOneClient,
       },
       {
-        text: () =>
-          `The request log shows that ${writerOf(cluster)}, the current {writer}, handles every request. Next, ${onKubernetes ? "force-delete its pod. Kubernetes sends SIGTERM, so the writer steps down instead of crashing" : "kill its process without warning"}.`,
+        text: (lesson) =>
+          `The request log shows that ${lesson.served().at(-1)?.server}, the current {writer}, handles the requests. Next, ${onKubernetes ? "force-delete its pod. Kubernetes sends SIGTERM, so the writer steps down instead of crashing" : "kill its process without warning"}.`,
         button: onKubernetes ? "Force-delete the writer's pod" : "Kill the writer",
         do: async (lesson) => {
-          lesson.lost = writerOf(cluster) ?? "";
-          lesson.at = Date.now();
-          await actOrThrow("kill", { name: lesson.lost });
-          await until(() => writerOf(cluster) && writerOf(cluster) !== lesson.lost);
-          await until(
-            () =>
-              story.failovers.at(-1)?.first_write && lesson.served().some((request) => request.server !== lesson.lost),
+          check(cluster.writer, "the cluster has no writer");
+          const earlier = story.failovers.at(-1)?.at;
+          await lesson.lose("kill", cluster.writer ?? "");
+          await lesson.until("a failover", () => story.failovers.at(-1)?.to && story.failovers.at(-1)?.at !== earlier);
+          await lesson.until("the new writer to commit an order", () =>
+            lesson.served().some(({ server }) => server !== lesson.lost),
           );
+          await verifyOrders(lesson);
         },
       },
       {
         text: (lesson) => {
           const failover = story.failovers.at(-1);
           const [next] = lesson.served().filter((request) => request.server !== lesson.lost);
-          return `The cluster completed a {failover}: ${failover?.to} was promoted after ${milliseconds(failover?.seat_taken)}, and the cluster endpoint now routes to it. The application's next order committed ${milliseconds(next.ended - lesson.at)} after the ${onKubernetes ? "deletion" : "kill"}. During the failover, ${inWords(lesson.application.since(lesson.at))}. The application reconnected to the same address. No acknowledged order was lost, because a {quorum} of storage nodes had stored each one.`;
+          return `The cluster completed a {failover}: ${failover?.to} was promoted after ${milliseconds(failover?.seat_taken)}, and the cluster endpoint now routes to it. The application's next order committed ${milliseconds(next.ended - lesson.at)} after the ${onKubernetes ? "deletion" : "kill"}. During the failover, ${inWords(lesson.application.since(lesson.at))}. The application reconnected to the same address. ${lesson.finding}, because a {quorum} of storage nodes had stored each one.`;
         },
         button: "Restart the old writer",
         do: async (lesson) => {
           await act("start", { name: lesson.lost });
-          await until(() => serves(lesson.lost));
+          await lesson.untilLostNodeIsBack();
+          check(member(lesson.lost)?.status?.role === "reader", `${lesson.lost} is the writer again`);
         },
       },
       {
         text: (lesson) =>
-          `${lesson.lost} rejoined the cluster as a {replica}, because the cluster already has a writer. A client that connects directly to ${lesson.lost} now gets error 1290 (read-only) for every write. For this reason, always write through the cluster endpoint.`,
+          `${lesson.lost} rejoined the cluster as a {replica}, because the cluster already has a writer. A replica refuses every write, even from a client that connects to it directly. For this reason, always write through the cluster endpoint.`,
       },
     ],
   },
-  {
-    id: "pools",
-    title: "A connection pool keeps using the old writer",
-    mode: "SingleMaster",
-    instances: 2,
-    manual: "development/connecting.md#connection-pools",
-    about: "Compare two pools when the endpoint is slow to update after a failover, as on Aurora.",
-    steps: [
-      {
-        text: `Two connection pools insert orders through the cluster {endpoint}. Borealis normally updates the endpoint within milliseconds of a {failover}. On Aurora, the endpoint is a DNS name that resolves to the old writer until DNS caches expire. This lesson simulates a DNS delay of ${STALE} seconds.`,
-        button: "Start both pools",
-        do: async (lesson) => {
-          await slowEndpoint(instances(), lesson.before);
-          await until(() =>
-            instances().every((name) => name === writerOf(cluster) || member(name)?.status?.endpoint_waits),
-          );
-          await begin(() => pools(order), true)(lesson);
-        },
-      },
-      {
-        text: () =>
-          `Both pools are writing to ${writerOf(cluster)}. Next, start a planned failover, as you would before maintenance on the writer's host.`,
-        button: "Start a planned failover",
-        do: async (lesson) => {
-          lesson.lost = writerOf(cluster) ?? "";
-          lesson.at = Date.now();
-          await handOver();
-          await until(() => [KEEPS, RENEWS].every((pool) => fate(lesson.application, pool, lesson.at).refused >= 3));
-        },
-      },
-      {
-        text: (lesson) =>
-          `${lesson.lost} closed its connections, and both pools reconnected. The endpoint still routes to ${lesson.lost}, which is now a {replica}, so every insert fails with error 1290 (read-only). The default pool keeps its connection after this error. The evicting pool closes its connection and opens a new one.`,
-        button: "Wait for the endpoint to update",
-        do: async (lesson) => {
-          await until(() => cluster.endpoints[0].leads_to[0] === writerOf(cluster));
-          lesson.at = Date.now();
-          await until(() => fate(lesson.application, RENEWS, lesson.at).taken >= 10);
-        },
-      },
-      {
-        text: (lesson) => {
-          const [keeps, renews] = [KEEPS, RENEWS].map((pool) => fate(lesson.application, pool, lesson.at));
-          return `The endpoint now routes to ${writerOf(cluster)}. Since the update, the evicting pool has inserted ${counted(renews.taken, "order")}. The default pool has inserted ${counted(keeps.taken, "order")} and received ${counted(keeps.refused, "error")}. Its connection to the replica is still open, so it never resolves the endpoint again. On Aurora, the errors continue until the pool replaces the connection or you restart the application.`;
-        },
-        button: "Make the default pool evict on error 1290",
-        do: async (lesson) => {
-          lesson.at = Date.now();
-          for (const client of lesson.application.clients) client.leaves = isReadOnly;
-          await until(() => fate(lesson.application, KEEPS, lesson.at).taken >= 3);
-        },
-      },
-      {
-        text: `Both pools are writing again. The setting that evicts connections to a read-only server depends on your driver; the documentation has examples. To test your own application with Aurora's delays, run \`${onKubernetes ? "kubectl aurora" : "borealis-node playground"} realism aurora\`.`,
-      },
-    ],
-  },
+  connectionPools(begin, order),
   {
     id: "survivor",
     title: "One of several writers fails",
@@ -327,23 +234,24 @@ const LESSONS = [
         text: () =>
           `In a {multi-master} cluster, every {instance} accepts writes. Client 1 connects to ${instances()[0]}, and client 2 connects to ${instances()[1]}. Each client knows both addresses, and tries the other address if its connection fails.`,
         button: "Start the application",
-        do: begin(() => {
+        do: (lesson) => {
           const [first, second] = instances();
-          return [
+          return begin(lesson, [
             { name: "Client 1", endpoint: first, hosts: [first, second], ask: order("client 1") },
             { name: "Client 2", endpoint: second, hosts: [second, first], ask: order("client 2") },
-          ];
-        }),
+          ]);
+        },
       },
       {
         text: () =>
           `Both clients are inserting orders. Next, ${onKubernetes ? "force-delete the pod of" : "kill"} ${instances()[0]}, the instance that client 1 uses.`,
         button: onKubernetes ? "Force-delete the pod" : "Kill the instance",
         do: async (lesson) => {
-          [lesson.lost, lesson.other] = instances();
-          lesson.at = Date.now();
-          await actOrThrow("kill", { name: lesson.lost });
-          await until(() => !serves(lesson.lost) && lesson.servedBy(lesson.other, "Client 1").length >= 3);
+          lesson.other = instances()[1];
+          const last = lesson.served().findLast(({ client }) => client === "Client 1");
+          check(last?.server === instances()[0], "client 1 has already left its instance");
+          await lesson.lose("kill", instances()[0]);
+          await lesson.until("client 1 to move", () => lesson.servedBy(lesson.other, "Client 1").length >= 3);
         },
       },
       {
@@ -357,12 +265,12 @@ const LESSONS = [
         button: "Restart the instance",
         do: async (lesson) => {
           await act("start", { name: lesson.lost });
-          await until(() => serves(lesson.lost));
+          await lesson.untilLostNodeIsBack();
         },
       },
       {
         text: (lesson) =>
-          `${lesson.lost} accepts writes again. Client 1 stays on ${lesson.other} until it has to reconnect. To get this behavior in your application, list several instances in your driver's connection settings, or use a proxy.`,
+          `${lesson.lost} is a ready writer again. Client 1 stays on ${lesson.other} until it has to reconnect. To get this behavior in your application, list several instances in your driver's connection settings, or use a proxy.`,
       },
     ],
   },
@@ -379,12 +287,13 @@ const LESSONS = [
           `One row records that 10 items are in stock. Two customers each buy one item at the same time: customer A through ${instances()[0]}, and customer B through ${instances()[1]}.`,
         button: "Begin both transactions",
         do: async (lesson) => {
-          await tables(instances()[0]);
-          lesson.run(new Application([]));
+          await resetTables(lesson, instances()[0]);
+          // With cluster-wide row locks, the second update would wait for the first transaction.
+          for (const instance of instances()) await lesson.setGlobal(instance, "borealis_row_locks", "INSTANCE");
+          lesson.run();
           for (const [place, client] of CUSTOMERS.entries()) {
-            for (const text of ["BEGIN", "UPDATE lesson_inventory SET quantity = quantity - 1 WHERE id = 1"]) {
-              const { error } = await lesson.application.ask(client, instances()[place], text);
-              if (error) throw new Error(error.text);
+            for (const text of ["BEGIN", setQuantity("quantity - 1")]) {
+              rowsOf(await lesson.application.ask(client, instances()[place], text));
             }
           }
         },
@@ -393,25 +302,27 @@ const LESSONS = [
         text: "Both updates succeeded without waiting, because row locks are local to each instance by default. At commit, the storage nodes vote on each transaction. Only one of the two transactions can be accepted by a {quorum}.",
         button: "Commit both transactions",
         do: async (lesson) => {
-          lesson.commits = await Promise.all(
+          const commits = await Promise.all(
             CUSTOMERS.map((client, place) => lesson.application.ask(client, instances()[place], "COMMIT")),
           );
-          lesson.left = await lesson.application.ask(CUSTOMERS[0], instances()[0], SELECT_QUANTITY);
+          const outcomes = commits.map(({ client, server, error }) => {
+            if (!error) return `${client} committed on ${server}`;
+            return error.code ? `${client} received error ${error.code} from ${server}` : `${client}: ${error.text}`;
+          });
+          const codes = commits.map(({ error }) => (error ? error.code : 0));
+          check(codes.includes(0) && codes.includes(CONFLICT), outcomes.join(". "));
+          const [[left]] = rowsOf(await lesson.application.ask(CUSTOMERS[0], instances()[0], SELECT_QUANTITY));
+          lesson.finding = `${outcomes.join(". ")}. The quantity is now ${left}`;
+          check(left === "9", lesson.finding);
         },
       },
       {
-        text: (lesson) => {
-          const outcomes = lesson.commits.map(({ client, server, error }) =>
-            error
-              ? `${client} received error ${error.code ?? `“${error.text}”`} from ${server}.`
-              : `${client} committed on ${server}.`,
-          );
-          return `${outcomes.join(" ")} The quantity is now ${lesson.left?.rows[0]?.[0]}, so no update was lost. Error 1213 reports a {conflict}: the whole transaction was rolled back, and the application must retry it from \`BEGIN\`.`;
-        },
+        text: ({ finding }) =>
+          `${finding}, so no update was lost. Error 1213 reports a {conflict}: the whole transaction was rolled back, and the application must retry it from \`BEGIN\`.`,
       },
     ],
   },
-  jobQueue(instances),
+  jobQueue(),
   {
     id: "consistency",
     title: "Stale reads on another instance",
@@ -427,13 +338,13 @@ const LESSONS = [
       },
       {
         text: (lesson) =>
-          `${staleReads(lesson.reads[0])} The instance responded immediately with the data that it already had. Next, the reader requests strongly consistent reads with \`${levels()[1]}\`${cluster.mode === "MultiMaster" ? ", which is the default level in multi-master mode" : ""}.`,
+          `${lesson.finding} The instance responded immediately with the data that it already had. Next, the reader requests strongly consistent reads with \`${levels()[1]}\`${cluster.mode === "MultiMaster" ? ", which is the default level in multi-master mode" : ""}.`,
         button: "Read with strong consistency",
         do: (lesson) => compare(lesson, 1),
       },
       {
         text: (lesson) =>
-          `${staleReads(lesson.reads[1])} Before each read, the instance waited until it had applied every acknowledged commit. The wait was long because this lesson delays the instance. Use strongly consistent reads when a client must see a write that was made on another instance. Use eventually consistent reads when latency matters more.`,
+          `${lesson.finding} Before each read, the instance waited until it had applied every acknowledged commit. The wait was long because this lesson delays the instance. Use strongly consistent reads when a client must see a write that was made on another instance. Use eventually consistent reads when latency matters more.`,
       },
     ],
   },
@@ -448,17 +359,16 @@ const LESSONS = [
       {
         text: "The application inserts orders. Each row is replicated to six {storage node|storage nodes} in three zones.",
         button: "Start the application",
-        do: begin(() => [{ name: "Application", endpoint: cluster.endpoints[0].name, ask: order("shop") }]),
+        do: beginOneClient,
       },
       {
         text: "First, erase the disk of one storage node to simulate a permanent disk failure.",
         button: "Erase a disk",
         do: async (lesson) => {
-          lesson.at = Date.now();
-          [lesson.lost] = inZone("zone-1");
-          await act("lose_disk", { name: lesson.lost });
-          await until(() => !serves(lesson.lost));
-          await until(() => serves(lesson.lost) && member(lesson.lost)?.status?.voting);
+          check(cluster.health.state === "healthy", "a disk is erased only in a healthy cluster");
+          await lesson.lose("lose_disk", inZone("zone-1")[0]);
+          await lesson.untilLostNodeIsBack();
+          await lesson.until(`${lesson.lost} to vote`, () => member(lesson.lost)?.status?.voting);
         },
       },
       {
@@ -468,7 +378,7 @@ const LESSONS = [
         do: async (lesson) => {
           lesson.at = Date.now();
           await Promise.all(inZone("zone-2").map((name) => act("kill", { name })));
-          await until(() => lesson.served(300).length >= 5);
+          await lesson.until("the application to write", () => lesson.served(300).length >= 5);
         },
       },
       {
@@ -476,11 +386,11 @@ const LESSONS = [
           `After the zone failed, ${inWords(lesson.application.since(lesson.at))}. Four of the six storage nodes remain, which is exactly a {quorum}. If one more storage node fails, the cluster loses its quorum.`,
         button: "Kill a third storage node",
         do: async (lesson) => {
-          [lesson.lost] = inZone("zone-3");
-          await act("kill", { name: lesson.lost });
-          await until(() => !serves(lesson.lost));
+          await lesson.lose("kill", inZone("zone-3")[0]);
+          await lesson.until(`${lesson.lost} to exit`, () => !serves(lesson.lost));
           lesson.at = Date.now();
           await wait(3000);
+          check(lesson.served(500).length === 0, "writes still commit, so a storage node has been restarted");
         },
       },
       {
@@ -489,23 +399,23 @@ const LESSONS = [
         button: "Restart the storage nodes",
         do: async (lesson) => {
           lesson.at = Date.now();
-          await mend();
-          await until(() => lesson.served().length >= 3);
+          await act("recover");
+          await lesson.until("the application to write", () => lesson.served().length >= 3);
+          await verifyOrders(lesson);
         },
       },
-      { text: "The cluster has a quorum again, and the application's writes are committing." },
+      {
+        text: ({ finding }) =>
+          `The cluster has a quorum again, and the application's writes are committing. ${finding}.`,
+      },
     ],
   },
-  dropped({
-    until,
-    write: begin(() => [{ name: "Application", endpoint: cluster.endpoints[0].name, ask: order("shop") }]),
-    endpoint: () => cluster.endpoints[0].name,
-  }),
+  droppedTable(beginOneClient),
 ];
 
 /** @param {Plan} plan */
 function makeCard(plan) {
-  const begins = h("button", { type: "button", click: () => open(plan) }, "Start lesson");
+  const begins = h("button", { type: "button", click: () => startLesson(plan) }, "Start lesson");
   return h(
     "article",
     { className: "card" },
@@ -539,7 +449,7 @@ function whyNot(plan) {
   if (instances().length < least) return `Requires a cluster with at least ${least} instances.`;
   if (storage && cluster.members.length - instances().length !== storage)
     return `Requires a cluster with ${storage} storage nodes.`;
-  return cleaningUp ? "Waiting for the previous lesson to clean up." : "";
+  return "";
 }
 
 /** @param {Plan} plan */
@@ -562,120 +472,4 @@ function makeOtherMode(mode) {
       ];
   const text = `To start a ${other} cluster, run this command in the Borealis source directory. ${next}`;
   return h("div", {}, h("p", {}, ...explained(text)), command(line));
-}
-
-/** A lesson that is going on: its application, and what its steps remember. */
-export class Lesson {
-  /** Since when the application is watched. */
-  at = 0;
-  /** The member that was lost, and the one that goes on. */
-  lost = "";
-  other = "";
-  /** Of `compare`, by its level: the number of reads, the number of stale reads, and their total milliseconds. */
-  reads = [
-    { all: 0, old: 0, took: 0 },
-    { all: 0, old: 0, took: 0 },
-  ];
-  /** @type {Request[]} */
-  commits = [];
-  /** @type {Answer | null} */
-  left = null;
-  application = new Application([]);
-  /** What the lesson has changed of the instances, by their names: it gets its value back. */
-  before = new Map();
-  /** @type {(() => Promise<void>) | null} Undoes the lesson's other changes when the lesson ends. */
-  cleanUp = null;
-
-  /** @param {Plan} plan */
-  constructor(plan) {
-    this.plan = plan;
-    this.requests = h(
-      "div",
-      { className: "beside" },
-      h("h4", {}, "Request log"),
-      h("p", {}, "The application has not started yet."),
-    );
-    this.steps = h("ol", { className: "steps" });
-    byId("lesson").replaceChildren(
-      h("h3", {}, plan.title),
-      h("div", { className: "both" }, this.steps, this.requests),
-      h("button", { type: "button", className: "end", click: () => this.end() }, "End lesson"),
-    );
-    byId("lesson").hidden = false;
-    byId("lesson-menu").hidden = true;
-  }
-
-  /** @param {Application} application */
-  run(application) {
-    if (running !== this) throw new Error("the lesson has ended");
-    this.application = application;
-    const hint = h("p", { className: "hint" }, "Consecutive requests with the same result share one row.");
-    this.requests.lastChild?.replaceWith(h("div", {}, application.clients.length > 0 && hint, application.list));
-    application.start();
-  }
-
-  /** The requests without an error since `at` and so many milliseconds. */
-  served(later = 0) {
-    return this.application.since(this.at + later).filter((request) => !request.error);
-  }
-
-  /**
-   * The successful requests of one client on one instance since `at`.
-   * @param {string} server
-   * @param {string} client
-   */
-  servedBy(server, client) {
-    return this.served().filter((request) => request.server === server && request.client === client);
-  }
-
-  /** @param {number} number */
-  step(number) {
-    const { text, button, do: deed } = this.plan.steps[number];
-    const says = h("p", {}, ...explained(typeof text === "function" ? text(this) : text));
-    const go = h("button", { type: "button" }, button);
-    go.addEventListener("click", async () => {
-      go.disabled = true;
-      this.steps.querySelector("[role=alert]")?.remove();
-      go.classList.add("working");
-      try {
-        await deed?.(this);
-        go.remove();
-        if (running === this) this.step(number + 1);
-      } catch (error) {
-        go.after(h("p", { role: "alert" }, `This step failed: ${error instanceof Error ? error.message : error}`));
-        go.disabled = false;
-      }
-      go.classList.remove("working");
-    });
-    const more = h("code", {}, `docs/${this.plan.manual}`);
-    const over = h("p", { className: "over" }, "You have finished this lesson. Read more in ", more, ".");
-    this.steps.append(h("li", {}, says, button ? go : over));
-    go.focus({ preventScroll: true });
-  }
-
-  async end() {
-    [running, cleaningUp] = [null, this];
-    see(cluster);
-    byId("lesson").hidden = true;
-    byId("lesson-menu").hidden = false;
-    byId("lessons").scrollIntoView();
-    // A request may be waiting for a quorum, so the nodes are recovered without waiting for the application to stop.
-    void this.application.stop();
-    try {
-      await this.cleanUp?.();
-      await mend();
-      await restoreEndpoint(this.before);
-    } finally {
-      cleaningUp = null;
-      see(cluster);
-    }
-  }
-}
-
-/** @param {Plan} plan */
-function open(plan) {
-  running = new Lesson(plan);
-  see(cluster);
-  running.step(0);
-  byId("lessons").scrollIntoView();
 }

@@ -1,17 +1,14 @@
-// The line of time: moments and snapshots to which the cluster can go back, and what has happened in between.
-import { act, byId, clock, find, h, say, showSection, sync } from "./dom.js";
+// The timeline of restorable times, and the list of snapshots.
+import { confirmAction, runAction } from "./actions.js";
+import { act, request } from "./api.js";
+import { byId, find, h, say, showSection, sync, timeOf } from "./dom.js";
 import { describe } from "./failovers.js";
 import { UNKNOWN } from "./topology.js";
 
-/**
- * Something on the line that can be chosen: a snapshot, or the moment before something happened.
- * @typedef {{ at: number, kind: "snapshot" | "failover-mark" | "mistake", text: string, name?: string }} Mark
- */
-/**
- * Where somebody wants to go.
- * @typedef {{ at: number, snapshot?: string }} Choice
- */
+/** @typedef {{ at: number, kind: "snapshot" | "failover-mark" | "mistake", text: string }} Mark */
 
+const CONSEQUENCES =
+  "This undoes all later changes in every database and closes all connections. The current state is saved as a snapshot first.";
 const SECOND = 1000;
 const [line, span, slider] = [
   byId("line"),
@@ -26,9 +23,8 @@ let past = { at: 0, kept: false, spans: [], snapshots: [], trouble: null };
 let failovers = [];
 /** @type {Mark[]} */
 let mistakes = [];
-/** @type {Choice | null} */
+/** @type {number | null} The selected time. */
 let chosen = null;
-let working = false;
 
 /** @param {Cluster} seen */
 export function see(seen) {
@@ -49,26 +45,36 @@ export function draw(seen) {
 export const now = () => past;
 /** The last moment that can be reached. */
 export const latest = () => past.spans.at(-1)?.[1] ?? 0;
-/** @param {number} at */
-export const timeOf = (at) =>
-  new Date(at).toDateString() === new Date().toDateString() ? clock(at) : new Date(at).toLocaleString();
 
 /**
- * Marks a mistake on the line, and chooses a moment before it.
+ * Marks a mistake on the timeline, and selects a time before it.
  * @param {number} at
  * @param {string} text
  * @param {number} before
  */
 export function blame(at, text, before) {
   mistakes = [...mistakes, { at, kind: "mistake", text }];
-  choose({ at: before });
+  choose(before);
 }
 
-/** @param {Choice | null} choice */
-function choose(choice) {
-  chosen = choice;
+/** @param {number | null} at */
+export function choose(at) {
+  chosen = at;
   paint();
 }
+
+/**
+ * Returns the last restore point at or before a time, written as the server writes it.
+ * @param {number} at
+ */
+export async function findRestorePoint(at) {
+  const point = await request(`v1/restore-point?at=${new Date(at).toISOString()}`);
+  return new Date(point.at).toISOString();
+}
+
+/** @param {string} point */
+export const confirmBacktrack = (point) =>
+  confirmAction(`Backtrack ${cluster.title} to ${point}?`, CONSEQUENCES, "Backtrack");
 
 /**
  * The moment that can be reached and is nearest.
@@ -107,12 +113,7 @@ function paint() {
     },
   );
   /** @type {Mark[]} */
-  const snapshots = past.snapshots.map(({ name, made }) => ({
-    at: made,
-    kind: "snapshot",
-    text: `Snapshot ${name}`,
-    name,
-  }));
+  const snapshots = past.snapshots.map(({ name, made }) => ({ at: made, kind: "snapshot", text: `Snapshot ${name}` }));
   const marks = [...snapshots, ...failovers, ...mistakes]
     .filter(({ at }) => at >= from)
     .sort((one, other) => one.at - other.at);
@@ -121,30 +122,19 @@ function paint() {
     marks,
     ({ at, text }) => `${at} ${text}`,
     makeMark,
-    (element, mark) => {
-      element.style.setProperty("--from", share(mark.at));
-      const pressed = chosen?.snapshot !== undefined && chosen.snapshot === mark.name;
-      find(element, "button", HTMLButtonElement).setAttribute("aria-pressed", String(pressed));
-    },
+    (element, mark) => element.style.setProperty("--from", share(mark.at)),
   );
   [slider.min, slider.max, slider.disabled] = [String(from), String(to), !past.spans.length];
-  slider.value = String(chosen?.at ?? to);
-  const what = chosen ? nameOf(chosen) : "";
-  slider.setAttribute("aria-valuetext", what || "now");
+  slider.value = String(chosen ?? to);
+  slider.setAttribute("aria-valuetext", chosen === null ? "now" : timeOf(chosen));
   line.classList.toggle("chosen", chosen !== null);
-  for (const [button, action, label] of /** @type {const} */ ([
-    [back, "backtrack", chosen ? `${chosen.snapshot === undefined ? "Backtrack to" : "Restore"} ${what}` : "Backtrack"],
-    [clone, "clone", chosen ? `Clone from ${what}` : "Clone the current state"],
-  ])) {
-    button.hidden = !may(action);
-    say(button, label);
-  }
-  back.disabled = working || !chosen;
-  clone.disabled = working;
+  byId("selection").hidden = chosen === null;
+  if (chosen !== null) say(byId("selected-time"), `Selected: the last restore point at or before ${timeOf(chosen)}.`);
+  [back.hidden, clone.hidden, back.disabled] = [!may("backtrack"), !may("clone"), chosen === null];
+  say(clone, chosen === null ? "Clone the current state" : "Clone from the selected time");
+  byId("no-snapshot").hidden = past.snapshots.length > 0;
+  sync(byId("snapshots"), past.snapshots, ({ name, made }) => `${name} ${made}`, makeSnapshot, changeSnapshot);
 }
-
-/** @param {Choice} choice */
-const nameOf = ({ at, snapshot }) => (snapshot === undefined ? timeOf(at) : `snapshot ${snapshot}`);
 
 function described() {
   const trouble = past.trouble ? ` Warning: ${past.trouble}.` : "";
@@ -152,62 +142,67 @@ function described() {
   const [first] = past.spans;
   if (!first) return `Backtrack is enabled. The first restore point will be available in a few seconds.${trouble}`;
   const where = past.spans.length > 1 ? "in the highlighted ranges" : `since ${timeOf(first[0])}`;
-  return `You can backtrack to any second ${where}. Drag the slider to choose a time, or click an event to choose the second before it.${trouble}`;
+  return `You can backtrack to any second ${where}. Drag the slider to choose a time, or click an event above it to choose the second before it.${trouble}`;
 }
 
 /** @param {Mark} mark */
-function makeMark({ at, kind, text, name }) {
+function makeMark({ at, kind, text }) {
   const label = `${text}, ${timeOf(at)}`;
-  const click = () => {
-    const before = name === undefined ? nearest(at - SECOND) : at;
-    if (before !== undefined) choose({ at: before, snapshot: name });
-  };
+  // Markers can overlap, so snapshots are restored only from their list.
+  if (kind === "snapshot") return h("li", { className: kind, title: label, "aria-hidden": "true" }, h("i"));
+  const click = () => choose(nearest(at - SECOND) ?? null);
   return h("li", { className: kind }, h("button", { type: "button", title: label, "aria-label": label, click }));
 }
 
-/**
- * Does something, and says what has come of it; addresses can be opened.
- * @param {string} before
- * @param {() => Promise<string>} deed
- */
-async function work(before, deed) {
-  working = true;
-  say(byId("past-outcome"), before);
-  paint();
-  const parts = (await deed()).split(/(http:\S+|`[^`]+`)/);
-  byId("past-outcome").replaceChildren(
-    ...parts.map((part, index) => {
-      if (index % 2 === 0) return part;
-      if (part.startsWith("`")) return h("code", {}, part.slice(1, -1));
-      return h("a", { href: part, target: "_blank", rel: "noopener" }, part.split("?")[0]);
-    }),
+/** @param {Past["snapshots"][number]} snapshot */
+function makeSnapshot({ name, made }) {
+  const restore = () =>
+    run("Restoring the snapshot …", async () => {
+      const question = `Restore ${cluster.title} to the snapshot ${name} of ${timeOf(made)}?`;
+      return (await confirmAction(question, CONSEQUENCES, "Restore")) ? act("restore", { name }) : "";
+    });
+  const startClone = () => run("Starting the clone …", () => act("clone", { snapshot: name }));
+  return h(
+    "li",
+    {},
+    h("b", {}, name),
+    h("time", {}, timeOf(made)),
+    h("button", { type: "button", value: "restore", "aria-label": `Restore ${name}`, click: restore }, "Restore"),
+    h("button", { type: "button", value: "clone", "aria-label": `Clone ${name}`, click: startClone }, "Clone"),
   );
-  working = false;
-  paint();
 }
 
-/** @param {number} at */
-const backTo = (at) => act("backtrack", { to: new Date(at).toISOString() });
+/** @param {HTMLElement} element */
+function changeSnapshot(element) {
+  for (const button of element.querySelectorAll("button")) button.hidden = !cluster.actions.includes(button.value);
+}
 
-slider.addEventListener("input", () => {
-  const at = nearest(Number(slider.value));
-  if (at !== undefined) choose({ at });
-});
+/**
+ * @param {string} progress
+ * @param {() => Promise<string>} work
+ */
+const run = (progress, work) => runAction(byId("past-controls"), byId("past-outcome"), progress, work);
+
+slider.addEventListener("input", () => choose(nearest(Number(slider.value)) ?? null));
 span.addEventListener("change", paint);
+byId("clear-selection").addEventListener("click", () => choose(null));
 byId("keep-moments").addEventListener("click", () =>
-  work("Enabling backtrack …", () => act("keep_moments", { window: "24h" })),
+  run("Enabling backtrack …", () => act("keep_moments", { window: "24h" })),
 );
-byId("keep").addEventListener("click", () => work("Creating the snapshot …", () => act("snapshot")));
-back.addEventListener("click", async () => {
-  if (!chosen) return;
-  const { at, snapshot } = chosen;
-  await work("Closing all connections and restoring the cluster …", () =>
-    snapshot === undefined ? backTo(at) : act("restore", { name: snapshot }),
-  );
-  choose(null);
-});
-clone.addEventListener("click", () => {
-  const { at, snapshot } = chosen ?? {};
-  const from = snapshot === undefined ? { at: at && new Date(at).toISOString() } : { snapshot };
-  return work("Starting the clone …", () => act("clone", from));
-});
+byId("keep").addEventListener("click", () => run("Creating the snapshot …", () => act("snapshot")));
+back.addEventListener("click", () =>
+  run("Backtracking …", async () => {
+    const to = chosen !== null && (await findRestorePoint(chosen));
+    if (!to || !(await confirmBacktrack(to))) return "";
+    const message = await act("backtrack", { to });
+    choose(null);
+    return message;
+  }),
+);
+clone.addEventListener("click", () =>
+  run("Starting the clone …", async () => {
+    if (chosen === null) return act("clone");
+    const at = await findRestorePoint(chosen);
+    return `${await act("clone", { at })} It has the data of ${at}.`;
+  }),
+);

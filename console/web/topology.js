@@ -1,7 +1,8 @@
-// The cluster as a picture: endpoints, zones, members, and what leads where. Each member can be opened, and broken.
-import { act, byId, counted, FAILED, find, h, onKubernetes, say, sync } from "./dom.js";
+// Draws the cluster as the server reports it: its health, endpoints, zones and nodes.
+import { byId, counted, find, h, say, sync, timeOf } from "./dom.js";
 import { explained } from "./terms.js";
 
+const HEALTH = { healthy: "Healthy", degraded: "Degraded", unavailable: "Unavailable" };
 const STATES = {
   starting: "starting",
   ready: "ready",
@@ -10,59 +11,13 @@ const STATES = {
   stopped: "stopped",
   dead: "dead",
 };
-export const FAULTS = {
+const FAULTS = {
   "keep-down": "kept down",
   freeze: "frozen",
   isolate: "isolated",
   "isolate-inbound": "isolated (inbound)",
   "isolate-outbound": "isolated (outbound)",
 };
-/**
- * What can be done to a member, by what it is doing; in the words of the buttons.
- * @type {{ action: string, label: string, meaning: string, states: State[] }[]}
- */
-const DEEDS = [
-  {
-    action: "kill",
-    label: onKubernetes ? "Force-delete pod" : "Kill",
-    meaning: onKubernetes
-      ? "Deletes the pod without waiting. The process still shuts down gracefully. To crash it, run “kubectl aurora break kill”."
-      : "Terminates the process immediately, as in a crash.",
-    states: ["starting", "ready", "unready", "paused"],
-  },
-  {
-    action: "stop",
-    label: "Stop",
-    meaning: "Shuts the process down gracefully.",
-    states: ["starting", "ready", "unready", "paused"],
-  },
-  {
-    action: "pause",
-    label: "Pause",
-    meaning: "Freezes the process, as if its host had hung. Its connections stay open.",
-    states: ["starting", "ready", "unready"],
-  },
-  { action: "resume", label: "Resume", meaning: "Resumes the paused process.", states: ["paused"] },
-  { action: "start", label: "Start", meaning: "Starts the process again.", states: ["stopped", "dead"] },
-  {
-    action: "cut",
-    label: "Partition",
-    meaning: "Blocks network traffic between this node and all other nodes.",
-    states: ["starting", "ready", "unready"],
-  },
-  {
-    action: "heal",
-    label: "Heal partition",
-    meaning: "Restores network traffic to and from this node.",
-    states: ["starting", "ready", "unready", "paused"],
-  },
-  {
-    action: "lose_disk",
-    label: "Erase disk",
-    meaning: "Simulates a disk loss. The node restarts empty and copies the data from the other storage nodes.",
-    states: ["starting", "ready", "unready", "paused", "stopped", "dead"],
-  },
-];
 /** What each mode is, said once above the picture. */
 const MODES = {
   SingleMaster:
@@ -77,7 +32,10 @@ const MODES = {
  */
 export const UNKNOWN = {
   name: "",
+  title: "",
   mode: "SingleMaster",
+  health: { state: "unavailable", summary: "" },
+  realism: null,
   writer: null,
   endpoints: [],
   members: [],
@@ -87,69 +45,57 @@ export const UNKNOWN = {
 let cluster = UNKNOWN;
 /** @type {Figures} */
 let figures = { at: 0, of: {} };
-/** @type {string | null} */
-let opened = null;
+
+/** @param {Member} member */
+export function describeState({ fault, partitioned, state }) {
+  if (fault) return FAULTS[fault.kind];
+  return partitioned ? "partitioned" : STATES[state];
+}
+
+/**
+ * When a node's fault ends, or an empty text.
+ * @param {Member} member
+ */
+export function describeFaultEnd({ fault }) {
+  if (!fault) return "";
+  const seconds = Math.max(Math.ceil((fault.until - Date.now()) / 1000), 0);
+  const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
+  const parts = hours ? [`${hours} h`, `${minutes} min`] : [minutes && `${minutes} min`, `${seconds % 60} s`];
+  return `${parts.filter(Boolean).join(" ")} left, until ${timeOf(fault.until)}`;
+}
+
+/** @param {Member} member */
+export function role(member) {
+  if (!member.instance) return "storage node";
+  return cluster.mode === "MultiMaster" || cluster.writer === member.name ? "writer" : "replica";
+}
 
 /** @param {Cluster} of */
-export const writerOf = (of) => of.writer ?? undefined;
-/** @param {string} name */
-const isCut = (name) => cluster.cuts.some((cut) => cut.from === name || cut.to === name);
-/** @param {Member} member */
-const isIsolated = (member) => isCut(member.name) || Boolean(member.fault?.kind.startsWith("isolate"));
-/** @param {Member} member */
-function shownState(member) {
-  if (member.fault) return FAULTS[member.fault.kind];
-  return isCut(member.name) ? "partitioned" : STATES[member.state];
-}
-/** @param {Member} member */
-const works = (member) => member.state === "ready" && !isIsolated(member);
-/** @param {Member} member */
-const isDown = (member) => ["dead", "stopped"].includes(member.state);
-
-/** @param {Member} member */
-function role(member) {
-  if (!member.instance) return "storage node";
-  if (cluster.mode === "MultiMaster") return "writer";
-  return writerOf(cluster) === member.name ? "writer" : "replica";
-}
-
-/** How the cluster is: its mood, and one sentence. */
-function health() {
-  const storage = cluster.members.filter((member) => !member.instance);
-  const instances = cluster.members.filter((member) => member.instance);
-  const [votes, serving] = [storage.filter(works).length, instances.filter(works).length];
-  const needed = Math.floor(storage.length / 2) + 1;
-  const nodes = `${votes} of ${storage.length} storage nodes`;
-  if (votes < needed) return ["bad", `Writes unavailable: ${nodes} ready, but a quorum needs ${needed}.`];
-  if (!serving) return ["bad", "Unavailable: no instance is ready."];
-  const single = cluster.mode === "SingleMaster";
-  const writer = instances.find((member) => member.name === writerOf(cluster) && works(member));
-  if (single && !writer) return ["bad", "Writes unavailable: waiting for a replica to be promoted."];
-  const ready = `${serving} of ${counted(instances.length, single ? "instance" : "writer")} and ${nodes} are ready.`;
-  const summary = single ? `the writer is ${writer?.name}; ${ready}` : ready;
-  const whole = votes === storage.length && serving === instances.length;
-  return whole ? ["good", `Healthy: ${summary}`] : ["hurt", `Degraded: ${summary}`];
-}
+export const zonesOf = (of) => [...new Set(of.members.map((member) => member.zone))].sort();
 
 /** @param {Cluster} now */
 export function draw(now) {
   cluster = now;
-  const [mood, sentence] = health();
-  say(byId("name"), cluster.name);
-  say(byId("health"), sentence);
-  byId("health").dataset.mood = mood;
+  document.title = `${cluster.title} – Borealis`;
+  say(byId("name"), cluster.title);
+  say(byId("health"), `${HEALTH[cluster.health.state]}: ${cluster.health.summary}`);
+  byId("health").dataset.state = cluster.health.state;
   if (byId("mode").dataset.of !== cluster.mode) {
     byId("mode").dataset.of = cluster.mode;
     byId("mode").replaceChildren(...explained(MODES[cluster.mode]));
   }
   const shared = cluster.endpoints.filter((one) => ["cluster", "reader"].includes(one.name));
   sync(byId("endpoints"), shared, (one) => one.name, makeEndpoint, changeEndpoint);
-  const zones = [...new Set(cluster.members.map((member) => member.zone))].sort();
-  sync(byId("zones"), zones, (zone) => zone, makeZone, changeZone);
-  drawOrders(zones);
-  if (opened) fillDetails();
+  drawZones();
+  // The cuts of a partitioned node are shown on that node.
+  const partitioned = cluster.members.filter((member) => member.partitioned).map(({ name }) => name);
+  const cuts = cluster.cuts.filter(({ from, to }) => !partitioned.includes(from) && !partitioned.includes(to));
+  const links = cuts.map(({ from, to }) => `${from} → ${to}`).join(", ");
+  say(byId("partitions"), links && `A network partition blocks ${links}.`);
   requestAnimationFrame(drawWires);
 }
+
+const drawZones = () => sync(byId("zones"), zonesOf(cluster), (zone) => zone, makeZone, changeZone);
 
 /** @param {Figures} now */
 export function count(now) {
@@ -220,17 +166,13 @@ function changeZone(element, zone) {
 
 /** @param {Member} member */
 function makeMember(member) {
-  const open = () => {
-    opened = member.name;
-    fillDetails();
-    details.showModal();
-  };
   return h(
     "button",
-    { type: "button", className: `member ${member.instance ? "instance" : "node"}`, click: open },
+    { type: "button", className: `member ${member.instance ? "instance" : "node"}` },
     h("span", { className: "who" }, member.name),
     h("span", { className: "role" }),
     h("span", { className: "state" }),
+    h("span", { className: "remaining" }),
     h("span", { className: "figures" }),
   );
 }
@@ -240,134 +182,12 @@ function makeMember(member) {
  * @param {Member} member
  */
 function changeMember(element, member) {
-  element.dataset.state = isIsolated(member) ? "cut" : member.state;
+  element.dataset.state = member.fault?.kind ?? (member.partitioned ? "partitioned" : member.state);
   element.classList.toggle("writer", member.instance && role(member) !== "replica");
   say(find(element, ".role", HTMLElement), member.instance ? role(member) : "");
-  say(find(element, ".state", HTMLElement), shownState(member));
+  say(find(element, ".state", HTMLElement), describeState(member));
+  say(find(element, ".remaining", HTMLElement), describeFaultEnd(member));
   if (member.state !== "ready") say(find(element, ".figures", HTMLElement), "");
-}
-
-/**
- * What the buttons below the picture do, by their keys: those stay while the cluster changes.
- * @type {Map<string, { label: string, deed: () => Promise<string> }>}
- */
-let orders = new Map();
-
-/** @param {string[]} zones */
-function drawOrders(zones) {
-  /** @param {string} action */
-  const may = (action) => cluster.actions.includes(action);
-  const single = cluster.mode === "SingleMaster";
-  orders = new Map();
-  if (may("kill") && single) {
-    const label = onKubernetes ? "Force-delete the writer's pod" : "Kill the writer";
-    orders.set("writer", { label, deed: () => act("kill", { name: writerOf(cluster) }) });
-  }
-  if (may("fail_over") && single)
-    orders.set("over", { label: "Start a planned failover", deed: () => act("fail_over") });
-  if (may("kill")) {
-    for (const zone of zones) {
-      const lose = () => all("kill", (member) => member.zone === zone && !isDown(member));
-      orders.set(zone, { label: onKubernetes ? `Force-delete the pods in ${zone}` : `Kill ${zone}`, deed: lose });
-    }
-  }
-  if (may("start")) orders.set("mend", { label: "Recover all nodes", deed: mend });
-  sync(byId("orders"), [...orders], ([key]) => key, makeOrder);
-}
-
-/** @param {[string, { label: string }]} order */
-function makeOrder([key, { label }]) {
-  const click = async () => say(byId("outcome"), (await orders.get(key)?.deed()) ?? "");
-  return h("button", { type: "button", click }, label);
-}
-
-/**
- * Does one thing to some members.
- * @param {string} action
- * @param {(member: Member) => boolean} chosen
- */
-async function all(action, chosen) {
-  const members = cluster.members.filter(chosen);
-  const said = await Promise.all(members.map((member) => act(action, { name: member.name })));
-  return said.find((text) => text.startsWith(FAILED)) ?? said.join("; ");
-}
-
-export async function mend() {
-  if (cluster.cuts.length) await act("heal");
-  await all("resume", (member) => member.state === "paused");
-  return (await all("start", isDown)) || "All nodes are running.";
-}
-
-const details = find(document, "#details", HTMLDialogElement);
-
-function fillDetails() {
-  const member = cluster.members.find((one) => one.name === opened);
-  if (!member) return;
-  if (details.dataset.of !== member.name) {
-    details.dataset.of = member.name;
-    const what = member.instance
-      ? "This node is an {instance}. Applications connect to it to run SQL."
-      : "This is a {storage node}. It keeps a copy of the data and votes on writes.";
-    details.replaceChildren(
-      h("h2", { id: "details-title" }, member.name),
-      h("p", {}, ...explained(what)),
-      h("dl"),
-      h("div", { className: "deeds" }),
-      h("p", { className: "said", role: "status" }),
-      h("button", { type: "button", className: "close", click: () => details.close() }, "Close"),
-    );
-  }
-  sync(
-    find(details, "dl", HTMLElement),
-    factsOf(member),
-    ([name]) => name,
-    ([name]) => h("div", {}, h("dt", {}, name), h("dd")),
-    (element, [, value]) => say(find(element, "dd", HTMLElement), value),
-  );
-  const possible = DEEDS.filter(
-    ({ action, states }) =>
-      cluster.actions.includes(action) &&
-      states.includes(member.state) &&
-      (action !== "lose_disk" || !member.instance) &&
-      (action !== "heal" || isCut(member.name)) &&
-      (action !== "cut" || !isCut(member.name)),
-  );
-  sync(find(details, ".deeds", HTMLElement), possible, ({ action }) => action, makeDeed);
-}
-
-/**
- * @param {Member} member
- * @returns {[string, string][]}
- */
-function factsOf(member) {
-  const status = member.status ?? {};
-  /** @type {[string, string][]} */
-  const facts = [
-    ["State", shownState(member)],
-    ["Zone", member.zone],
-  ];
-  if (member.instance) {
-    facts.push(["Role", role(member)], ["Connections", String(status.connections ?? "–")]);
-    const own = cluster.endpoints.find((one) => one.name === member.name);
-    if (own) facts.push(["Address", `${own.host}:${own.port}`]);
-    const outdated = status.outdated_tables;
-    const left = `${counted(outdated ?? 0, "table")} left to rebuild. Writes to a table wait until it is rebuilt.`;
-    if (outdated) facts.push(["Upgrade", left]);
-  } else {
-    facts.push(
-      ["Voting", status.voting ? "yes" : "no"],
-      ["Connected to", counted(status.peers ?? 0, "other storage node")],
-    );
-    if (status.refusing) facts.push(["Rejecting writes", status.refusing]);
-    if (status.set_aside?.length) facts.push(["Quarantined", status.set_aside.join("; ")]);
-  }
-  return facts;
-}
-
-/** @param {(typeof DEEDS)[number]} deed */
-function makeDeed({ action, label, meaning }) {
-  const click = async () => say(find(details, ".said", HTMLElement), await act(action, { name: opened }));
-  return h("div", {}, h("button", { type: "button", click }, label), h("span", {}, meaning));
 }
 
 function drawWires() {
@@ -412,7 +232,5 @@ function wayBetween(from, to, frame) {
   return `M${x} ${y} C${x} ${middle} ${toX} ${middle} ${toX} ${toY}`;
 }
 
-details.addEventListener("close", () => {
-  opened = null;
-});
+setInterval(() => cluster.members.some(({ fault }) => fault) && drawZones(), 1000);
 new ResizeObserver(drawWires).observe(byId("topology"));

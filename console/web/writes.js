@@ -1,7 +1,8 @@
 // The way of one write, slowed down: who was asked, who answered when, when it counted, and when the others had it.
-import { wait } from "./application.js";
-import { byId, counted, find, h, milliseconds, say, sql } from "./dom.js";
-import { UNKNOWN, writerOf } from "./topology.js";
+import { runAction } from "./actions.js";
+import { query, request } from "./api.js";
+import { byId, counted, find, h, milliseconds, wait } from "./dom.js";
+import { UNKNOWN } from "./topology.js";
 
 const SHOWN_IN = 4000; // milliseconds for the whole way
 const button = find(document, "#write", HTMLButtonElement);
@@ -12,34 +13,38 @@ export const see = (now) => {
   button.disabled = !cluster.actions.length;
 };
 
-byId("follow").addEventListener("click", () => follow());
-button.addEventListener("click", async () => {
+/** @param {() => Promise<string>} work */
+const trace = (work) => runAction(byId("trace-controls"), byId("way-said"), "Waiting for the next write …", work);
+byId("follow").addEventListener("click", () => trace(follow));
+button.addEventListener("click", () => trace(insertAndFollow));
+
+async function insertAndFollow() {
   const serving = cluster.members.find((one) => one.instance && one.state === "ready");
-  const endpoint = writerOf(cluster) || !serving ? "cluster" : serving.name;
-  await sql(
-    "page",
+  const endpoint = cluster.mode === "SingleMaster" ? "cluster" : serving?.name;
+  if (!endpoint) throw new Error("no instance is ready");
+  await query(
     endpoint,
     "CREATE TABLE IF NOT EXISTS lesson_notes (id BIGINT AUTO_INCREMENT PRIMARY KEY, written DATETIME(3) NOT NULL)",
   );
-  let over = false;
-  const followed = follow().finally(() => {
-    over = true;
-  });
-  // The first ones may come before anybody follows.
-  while (!over) {
-    await sql("page", endpoint, "INSERT INTO lesson_notes (written) VALUES (NOW(3))");
-    await Promise.race([followed, wait(200)]);
+  let isTraced = false;
+  const insert = async () => {
+    // The first rows may commit before the trace has started.
+    while (!isTraced) {
+      await query(endpoint, "INSERT INTO lesson_notes (written) VALUES (NOW(3))");
+      await wait(200);
+    }
+    return "";
+  };
+  try {
+    return await Promise.race([follow(), insert()]);
+  } finally {
+    isTraced = true;
   }
-});
+}
 
 async function follow() {
-  say(byId("way-said"), "Waiting for the next write …");
-  const response = await fetch("v1/writes/next");
-  if (response.status !== 200) {
-    say(byId("way-said"), "No write occurred within five seconds. Run a write and try again.");
-    return;
-  }
-  show(await response.json());
+  const way = await request("v1/writes/next");
+  return way ? show(way) : "No write occurred within five seconds. Run a write and try again.";
 }
 
 /** @typedef {{ after: number, who: string, what: string, kind: string }} Step */
@@ -87,7 +92,6 @@ function show(way) {
   const steps = stepsOf(way);
   const end = Math.max(...steps.map(({ after }) => after), 0.001);
   const slower = Math.round(SHOWN_IN / end).toLocaleString();
-  say(byId("way-said"), `The write took ${milliseconds(way.decided)}. The animation is ${slower} times slower.`);
   byId("way").replaceChildren(
     ...steps.map(({ after, who, what, kind }) => {
       const [time, bar] = [h("time", {}, milliseconds(after)), h("i", { "aria-hidden": "true" })];
@@ -97,4 +101,5 @@ function show(way) {
       return line;
     }),
   );
+  return `The write took ${milliseconds(way.decided)}. The animation is ${slower} times slower.`;
 }

@@ -2,7 +2,8 @@
 //! do so, because each watches the pods and nodes, and a login is valid on all of them.
 //!
 //! A console is opened on the first request, with the credentials from the cluster's Secret, and is reopened
-//! when they change. The console offers only faults from which Kubernetes recovers automatically.
+//! when they change. The console offers only faults from which Kubernetes recovers automatically. The operator may not
+//! exec into pods, so `kubectl aurora console` starts and ends the faults with a duration, as its user.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -23,6 +24,7 @@ use futures::StreamExt;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
@@ -31,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use tracing::warn;
 
-use crate::child_cache::ClusterRef;
+use crate::child_cache::{ClusterRef, WATCH_TIMEOUT_SECONDS};
 use crate::context::Context;
 use crate::controller::build::{credentials_secret_name, read_secret_value};
 use crate::requests::unique_request_annotation_value;
@@ -41,11 +43,22 @@ mod cluster_view;
 /// How long the credentials from a cluster's Secret are cached.
 const SECRET_CACHE_TTL: Duration = Duration::from_secs(10);
 
+/// The header with which `kubectl aurora console` announces that it runs `break` for the page. It grants nothing.
+pub(crate) const PLUGIN_HEADER: &str = "borealis-plugin";
+
+/// How a browser reaches a console, which determines the actions that it is offered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum ConsoleAccess {
+    ReadOnly,
+    Direct,
+    ThroughPlugin,
+}
+
 /// The consoles that have been opened, by cluster.
 struct ConsoleRegistry {
     context: Arc<Context>,
     read_only: bool,
-    open: Mutex<HashMap<ClusterRef, OpenConsole>>,
+    open: Mutex<HashMap<(ClusterRef, ConsoleAccess), OpenConsole>>,
 }
 
 struct OpenConsole {
@@ -109,7 +122,12 @@ async fn proxy_to_console(
     let part = |name: &str| path.get(name).cloned().unwrap_or_default();
     let at = ClusterRef { namespace: part("namespace"), name: part("name") };
     let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
-    match (consoles.router(&at).await, format!("/{}{query}", part("rest")).parse()) {
+    let access = match (consoles.read_only, request.headers().contains_key(PLUGIN_HEADER)) {
+        (true, _) => ConsoleAccess::ReadOnly,
+        (false, false) => ConsoleAccess::Direct,
+        (false, true) => ConsoleAccess::ThroughPlugin,
+    };
+    match (consoles.router(&at, access).await, format!("/{}{query}", part("rest")).parse()) {
         (Ok(router), Ok(uri)) => {
             *request.uri_mut() = uri;
             router.oneshot(request).await.into_response()
@@ -123,28 +141,27 @@ async fn proxy_to_console(
 }
 
 impl ConsoleRegistry {
-    async fn router(&self, at: &ClusterRef) -> Result<Router, ConsoleError> {
-        let mut open = self.open.lock().await;
-        if let Some(cached) = open.get(at).filter(|cached| cached.checked_at.elapsed() < SECRET_CACHE_TTL) {
+    async fn router(&self, at: &ClusterRef, access: ConsoleAccess) -> Result<Router, ConsoleError> {
+        let (key, mut open) = ((at.clone(), access), self.open.lock().await);
+        if let Some(cached) = open.get(&key).filter(|cached| cached.checked_at.elapsed() < SECRET_CACHE_TTL) {
             return Ok(cached.router.clone());
         }
         let found = load_cluster_and_login(&self.context, at).await;
         let (cluster, login) = match found {
             Ok(found) => found,
             Err(error) => {
-                open.remove(at);
+                open.retain(|(cluster, _), _| cluster != at);
                 return Err(error);
             }
         };
         let uid = cluster.metadata.uid.clone().unwrap_or_default();
-        if let Some(cached) = open.get_mut(at).filter(|cached| cached.uid == uid && cached.login == login) {
+        if let Some(cached) = open.get_mut(&key).filter(|cached| cached.uid == uid && cached.login == login) {
             cached.checked_at = Instant::now();
             return Ok(cached.router.clone());
         }
-        let (router, task) =
-            open_console(self.context.clone(), at.clone(), cluster, login.clone(), self.read_only);
+        let (router, task) = open_console(self.context.clone(), at.clone(), cluster, login.clone(), access);
         let now = OpenConsole { uid, login, router: router.clone(), checked_at: Instant::now(), task };
-        open.insert(at.clone(), now);
+        open.insert(key, now);
         Ok(router)
     }
 }
@@ -175,23 +192,24 @@ fn open_console(
     at: ClusterRef,
     cluster: AuroraCluster,
     login: ConsoleLogin,
-    read_only: bool,
+    access: ConsoleAccess,
 ) -> (Router, AbortHandle) {
-    let mut viewer = cluster_view::ClusterViewBuilder::new(at.clone(), cluster.spec.mode, read_only);
+    let mut viewer = cluster_view::ClusterViewBuilder::new(at.clone(), cluster, access);
     let mut changes = context.notifier.subscribe();
     let (view_tx, cluster) = watch::channel(Arc::new(viewer.current_view(&context)));
     let handler = {
         let (context, at, cluster) = (context.clone(), at.clone(), cluster.clone());
         move |action| -> ActionFuture {
             let (context, at, cluster) = (context.clone(), at.clone(), cluster.borrow().clone());
-            Box::pin(async move { run_action(&context, &at, &cluster, action).await })
+            Box::pin(async move { run_action(&context, &at, &cluster, access, action).await })
         }
     };
     let (router, background) = console::build_router(ConsoleConfig {
         cluster,
-        run_action: (!read_only).then(|| Arc::new(handler) as _),
+        run_action: (access != ConsoleAccess::ReadOnly).then(|| Arc::new(handler) as _),
         key: login.access_key(),
         restore_points: None,
+        find_restore_point: None,
         // An open console's credentials never change, because a changed Secret causes a new console to be
         // opened.
         login: watch::channel(login).1,
@@ -200,15 +218,25 @@ fn open_console(
     });
     let task = tokio::spawn(async move {
         let refresh_loop = async {
-            while let Some(changed) = changes.next().await {
-                if changed == at {
-                    let now = Arc::new(viewer.current_view(&context));
-                    view_tx.send_if_modified(|old| {
-                        let changed = *old != now;
-                        *old = now;
-                        changed
-                    });
+            let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
+            let selector = format!("metadata.name={}", at.name);
+            let config = watcher::Config::default().fields(&selector).timeout(WATCH_TIMEOUT_SECONDS);
+            let mut resources = watcher(clusters, config).default_backoff().applied_objects().boxed();
+            loop {
+                tokio::select! {
+                    Some(changed) = changes.next() => if changed != at { continue },
+                    Some(resource) = resources.next() => match resource {
+                        Ok(resource) => viewer.resource = resource,
+                        Err(error) => warn!(%error, "the console's watch of its cluster failed and will be retried"),
+                    },
+                    else => return,
                 }
+                let now = Arc::new(viewer.current_view(&context));
+                view_tx.send_if_modified(|old| {
+                    let changed = *old != now;
+                    *old = now;
+                    changed
+                });
             }
         };
         tokio::join!(refresh_loop, background);
@@ -216,11 +244,23 @@ fn open_console(
     (router, task.abort_handle())
 }
 
+/// Reports the API server's own message, without the client library's wrapping.
+fn describe_refusal(error: kube::Error) -> ActionError {
+    ActionError::Rejected(match error {
+        kube::Error::Api(status) => format!("Kubernetes refused the request: {}", status.message),
+        error => {
+            warn!(%error, "a console action failed");
+            "the operator cannot reach the Kubernetes API: see its log".to_owned()
+        }
+    })
+}
+
 /// Runs a console action through the Kubernetes API.
 async fn run_action(
     context: &Context,
     at: &ClusterRef,
     cluster: &ClusterView,
+    access: ConsoleAccess,
     action: ConsoleAction,
 ) -> Result<String, ActionError> {
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
@@ -230,23 +270,43 @@ async fn run_action(
         }
         match pods.delete(&name, &params).await {
             Ok(_) => Ok(format!("deleted pod {name}; Kubernetes will recreate it")),
-            Err(error) => Err(ActionError::failed(error)),
+            Err(error) => Err(describe_refusal(error)),
         }
     };
+    let has_fault = |name: &Option<String>| {
+        let mut faulty = cluster.nodes.iter().filter(|node| node.fault.is_some());
+        faulty.any(|node| name.as_ref().is_none_or(|name| *name == node.name))
+    };
+    let needs_plugin = || {
+        let text = "a fault with a duration needs your own Kubernetes permissions: open the console with `kubectl aurora console`";
+        ActionError::Rejected(text.to_owned())
+    };
     match action {
+        ConsoleAction::Break { .. } => Err(needs_plugin()),
+        ConsoleAction::Recover { name } if access == ConsoleAccess::Direct && has_fault(&name) => {
+            Err(needs_plugin())
+        }
+        ConsoleAction::Recover { name: Some(name) } if cluster.find_node(&name).is_none() => {
+            Err(ActionError::UnknownNode(name))
+        }
+        // The plugin has run `break heal` before it forwarded the request.
+        ConsoleAction::Recover { name } => Ok(format!(
+            "{} has no fault now; Kubernetes restarts pods automatically",
+            name.as_ref().unwrap_or(&at.name)
+        )),
         ConsoleAction::Kill { name } => delete(name, DeleteParams::default().grace_period(0)).await,
         ConsoleAction::Stop { name } => delete(name, DeleteParams::default()).await,
         ConsoleAction::Start { name } => Ok(format!("Kubernetes restarts {name} automatically")),
         ConsoleAction::FailOver { to } => {
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
-            let resource = clusters.get(&at.name).await.map_err(ActionError::failed)?;
+            let resource = clusters.get(&at.name).await.map_err(describe_refusal)?;
             let value =
                 unique_request_annotation_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
             let annotations = json!({ ANNOTATION_FAILOVER_TO: value });
             let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
             match clusters.patch_metadata(&at.name, &PatchParams::default(), &patch).await {
                 Ok(_) => Ok("requested a failover".to_owned()),
-                Err(error) => Err(ActionError::failed(error)),
+                Err(error) => Err(describe_refusal(error)),
             }
         }
         ConsoleAction::Realism { to } => {
@@ -257,7 +317,7 @@ async fn run_action(
                 .await
             {
                 Ok(_) => Ok("updated spec.realism; the operator is applying it to the instances".to_owned()),
-                Err(error) => Err(ActionError::failed(error)),
+                Err(error) => Err(describe_refusal(error)),
             }
         }
         ConsoleAction::Pause { .. }

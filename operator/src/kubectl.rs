@@ -10,6 +10,7 @@ mod client;
 mod clone;
 mod cluster;
 mod connect;
+mod console_proxy;
 mod diagnostics_report;
 mod error;
 mod fault_rules;

@@ -7,6 +7,7 @@ mod activator;
 mod aws;
 mod blue_green;
 mod child_cache;
+mod cluster_health;
 mod consoles;
 mod context;
 mod controller;

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use console::cluster_view::{ClusterView, EndpointView, NodeState, NodeView};
-use crds::cluster::ClusterMode;
+use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::{ClusterDomain, ClusterName, Component, LABEL_COMPONENT};
+use crds::realism::RealismSpec;
 use node_api::{FaultKind, HTTP_PORT, MYSQL_PORT, NodeStatus, Role};
 
+use super::ConsoleAccess;
 use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod};
+use crate::cluster_health::summarize_health;
 use crate::context::Context;
 use crate::controller::build::ANNOTATION_WRITER;
 use crate::node_status::ObservedNode;
@@ -16,16 +19,17 @@ use crate::node_status::ObservedNode;
 /// Builds the console's view of one cluster.
 pub(super) struct ClusterViewBuilder {
     at: ClusterRef,
-    mode: ClusterMode,
-    read_only: bool,
+    /// The latest version of the cluster's resource.
+    pub(super) resource: AuroraCluster,
+    access: ConsoleAccess,
     /// The names of all storage nodes observed so far. A cluster's number of storage nodes is fixed, so a
     /// node whose pod has disappeared is shown as dead.
     storage: BTreeSet<String>,
 }
 
 impl ClusterViewBuilder {
-    pub(super) fn new(at: ClusterRef, mode: ClusterMode, read_only: bool) -> ClusterViewBuilder {
-        ClusterViewBuilder { at, mode, read_only, storage: BTreeSet::new() }
+    pub(super) fn new(at: ClusterRef, resource: AuroraCluster, access: ConsoleAccess) -> ClusterViewBuilder {
+        ClusterViewBuilder { at, resource, access, storage: BTreeSet::new() }
     }
 
     pub(super) fn current_view(&mut self, context: &Context) -> ClusterView {
@@ -40,7 +44,7 @@ impl ClusterViewBuilder {
         pods: &BTreeMap<String, (ObservedNode, ObservedPod)>,
         domain: &ClusterDomain,
     ) -> ClusterView {
-        let ClusterViewBuilder { at, mode, .. } = self;
+        let (at, spec) = (&self.at, &self.resource.spec);
         let storage = |pod: &ObservedPod| {
             pod.labels.get(LABEL_COMPONENT).is_some_and(|component| component == Component::Storage.label())
         };
@@ -65,7 +69,7 @@ impl ClusterViewBuilder {
             targets,
         };
         let mut endpoints = Vec::new();
-        if let (ClusterMode::SingleMaster, Some(cluster)) = (*mode, &cluster) {
+        if let (ClusterMode::SingleMaster, Some(cluster)) = (spec.mode, &cluster) {
             let writer = published_writer(children, cluster);
             let readers =
                 members.iter().filter(|one| is_ready_as(one, Role::Reader)).map(|one| one.name.clone());
@@ -78,22 +82,30 @@ impl ClusterViewBuilder {
         }
         endpoints.extend(instances.iter().map(|name| endpoint(name, name, vec![(*name).clone()])));
         let mut actions = Vec::new();
-        if !self.read_only {
-            actions.extend(["kill", "stop"]);
-            actions.extend((*mode == ClusterMode::SingleMaster).then_some("fail_over"));
+        if self.access != ConsoleAccess::ReadOnly {
+            actions.extend((self.access == ConsoleAccess::ThroughPlugin).then_some("break"));
+            actions.extend(["recover", "kill", "stop"]);
+            actions.extend((spec.mode == ClusterMode::SingleMaster).then_some("fail_over"));
             actions.push("realism");
         }
         let writer = endpoints.iter().find(|one| one.name == "cluster").and_then(|one| one.targets.first());
         let writer = unpublished_writer(&members).or_else(|| writer.cloned());
+        let parameters =
+            spec.parameters.iter().map(|(name, value)| (name.clone(), value.to_string())).collect();
+        let describe = |realism| RealismSpec::describe_with_parameters(Some(realism), &parameters);
         ClusterView {
             name: at.name.clone(),
-            mode: *mode,
+            title: format!("{}/{}", at.namespace, at.name),
+            mode: spec.mode,
+            health: summarize_health(&self.resource),
+            realism: spec.realism.as_ref().map(describe),
             writer,
             endpoints,
             nodes: members,
             partitions: vec![],
             actions,
         }
+        .with_derived_fields()
     }
 }
 
@@ -148,6 +160,8 @@ fn node_view(name: &str, instance: bool, pod: Option<&(ObservedNode, ObservedPod
         state,
         status: status.filter(|_| matches!(state, NodeState::Ready | NodeState::Unready)),
         fault,
+        is_partitioned: false,
+        actions: Vec::new(),
         instance,
         http: SocketAddr::new(address, HTTP_PORT),
     }
@@ -172,7 +186,9 @@ mod tests {
         let pods =
             observed.instances.into_iter().filter_map(|one| Some((one.name, (one.node, one.pod?)))).collect();
         let at = ClusterRef { namespace: "prod".into(), name: "shop".into() };
-        ClusterViewBuilder::new(at, mode, false).build_view(
+        let mut resource = AuroraCluster::new("shop", Default::default());
+        resource.spec.mode = mode;
+        ClusterViewBuilder::new(at, resource, ConsoleAccess::Direct).build_view(
             &children,
             &pods,
             &"k8s.example".parse().expect("a domain"),
@@ -197,6 +213,6 @@ mod tests {
         let cluster = view_for_roles("WW", ClusterMode::MultiMaster, "");
         let names: Vec<&str> = cluster.endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
         assert_eq!(names, ["shop-0", "shop-1"]);
-        assert_eq!(cluster.actions, ["kill", "stop", "realism"]);
+        assert_eq!(cluster.actions, ["recover", "kill", "stop", "realism"]);
     }
 }

@@ -68,7 +68,17 @@ impl Kubectl {
 
     /// Returns a kubectl command whose process is killed when its handle is dropped.
     pub(super) fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new("kubectl");
+        self.with_options(Command::new("kubectl"), args)
+    }
+
+    /// Returns a command that runs this plugin again, with the same options.
+    pub(super) fn plugin_command(&self, args: &[&str]) -> io::Result<Command> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.arg0(super::PLUGIN_NAME);
+        Ok(self.with_options(command, args))
+    }
+
+    fn with_options(&self, mut command: Command, args: &[&str]) -> Command {
         command.args(self.namespace.iter().map(|namespace| format!("--namespace={namespace}")));
         command.args(self.context.iter().map(|context| format!("--context={context}")));
         if let Some(path) = &self.kubeconfig {

@@ -10,7 +10,9 @@ use super::cluster::{
     cluster_name, find_writer, read_login, require_instance, resolve_cluster, resolve_with_pod,
     resume_if_auto_paused,
 };
+use super::console_proxy;
 use super::error::PluginError;
+use super::forwarder::bind;
 use super::interrupts::Interrupts;
 use super::tunnel::Tunnel;
 
@@ -28,7 +30,7 @@ pub(super) fn connect(
     let instance = instance.map_or_else(|| find_writer(&cluster), |instance| Ok(instance.to_owned()))?;
     require_instance(&cluster, &instance)?;
     let login = read_login(kubectl, &cluster)?;
-    let tunnel = kubectl.block_on(Tunnel::open(kubectl, &format!("pod/{instance}"), 0, MYSQL_PORT))?;
+    let tunnel = kubectl.block_on(Tunnel::open(kubectl, &format!("pod/{instance}"), MYSQL_PORT))?;
     let mut mysql = Command::new("mysql");
     mysql.args(["--protocol=tcp", "--host=127.0.0.1", &format!("--port={}", tunnel.port)]);
     mysql.arg(format!("--user={}", login.user)).args(arguments).arg(login.database);
@@ -49,19 +51,21 @@ pub(super) fn open_console(
     let services: Value = system.get_json(&["get", "services", "-l", label])?;
     let service = list_items(&services).find_map(|service| service["metadata"]["name"].as_str());
     let service = service.ok_or_else(|| PluginError::NoConsole { operator: operator.to_owned() })?;
-    let mut tunnel =
-        kubectl.block_on(Tunnel::open(&system, &format!("service/{service}"), port, CONSOLE_PORT))?;
+    let (listener, port) = kubectl.block_on(bind(port))?;
+    let mut tunnel = kubectl.block_on(Tunnel::open(&system, &format!("service/{service}"), CONSOLE_PORT))?;
     let interrupts = Interrupts::listen(kubectl)?;
-    let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
-    print_line(&format!(
-        "http://127.0.0.1:{}/{namespace}/{}/?key={key}",
-        tunnel.port,
-        cluster_name(&cluster)
-    ));
+    let (namespace, name) =
+        (cluster.metadata.namespace.as_deref().unwrap_or_default(), cluster_name(&cluster));
+    let proxy = console_proxy::router(kubectl, namespace, name, tunnel.port);
+    print_line(&format!("http://127.0.0.1:{port}/{namespace}/{name}/?key={key}"));
     print_line(
         "Anyone with this URL has administrator access to the cluster. Press Ctrl-C to stop forwarding.",
     );
-    if kubectl.block_on(interrupts.run_until_first(tunnel.closed())).is_some() {
+    let forwarding = async {
+        tokio::spawn(axum::serve(listener, proxy).into_future());
+        tunnel.closed().await;
+    };
+    if kubectl.block_on(interrupts.run_until_first(forwarding)).is_some() {
         print_line(
             "The port-forward to the operator has closed. Run the command again to reopen the console.",
         );

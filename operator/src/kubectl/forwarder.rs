@@ -204,7 +204,7 @@ impl Forwarder {
     }
 
     async fn open_tunnel(&self, pod: &BackendPod) -> Result<Tunnel, PluginError> {
-        Tunnel::open(&self.kubectl, &format!("pod/{}", pod.name), 0, MYSQL_PORT).await
+        Tunnel::open(&self.kubectl, &format!("pod/{}", pod.name), MYSQL_PORT).await
     }
 
     fn keep_tunnel(&self, pod: BackendPod, tunnel: Tunnel) {

@@ -18,6 +18,7 @@ use super::cluster::{
 };
 use super::error::PluginError;
 use super::fault_rules::{self, FaultRule};
+use crate::cluster_health::summarize_health;
 use crate::controller::format_error_chain;
 use crate::requests::unique_request_annotation_value;
 
@@ -64,6 +65,7 @@ fn to_json(cluster: &AuroraCluster, fault_rules: Option<Vec<FaultRule>>) -> Valu
         "namespace": cluster.metadata.namespace,
         "mode": cluster.spec.mode,
         "ready": is_ready(cluster),
+        "health": summarize_health(cluster),
         "status": cluster.status,
         "faultRules": fault_rules,
     })

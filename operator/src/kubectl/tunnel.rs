@@ -16,15 +16,9 @@ pub(super) struct Tunnel {
 }
 
 impl Tunnel {
-    /// Forwards the local `port`, or a free port if `port` is 0, to port `remote` of `object`.
-    pub(super) async fn open(
-        kubectl: &Kubectl,
-        object: &str,
-        port: u16,
-        remote: u16,
-    ) -> Result<Tunnel, PluginError> {
-        let local = if port == 0 { String::new() } else { port.to_string() };
-        let mut command = kubectl.command(&["port-forward", object, &format!("{local}:{remote}")]);
+    /// Forwards a free local port to port `remote` of `object`.
+    pub(super) async fn open(kubectl: &Kubectl, object: &str, remote: u16) -> Result<Tunnel, PluginError> {
+        let mut command = kubectl.command(&["port-forward", object, &format!(":{remote}")]);
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(spawn_error("kubectl"))?;
         let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();

@@ -26,7 +26,7 @@ pub(super) fn query_writer<T: Send + 'static>(
     let Some(writer) = writer else { return Ok(None) };
     let credentials = read_credentials(kubectl, cluster)?;
     let session = async {
-        let tunnel = Tunnel::open(kubectl, &format!("pod/{}", writer.name), 0, MYSQL_PORT).await?;
+        let tunnel = Tunnel::open(kubectl, &format!("pod/{}", writer.name), MYSQL_PORT).await?;
         let result = async {
             // Dropping the relay closes the connection, which ends the blocking query after a timeout.
             let (connector, _relay) =

@@ -372,8 +372,8 @@ pub(crate) struct UpArgs {
     #[arg(long, value_name = "ADDRESS", conflicts_with = "domain", help_heading = "Network options")]
     pub(crate) bind: Option<IpAddr>,
     /// First MySQL port. Consecutive ports go to the cluster endpoint, the reader endpoint and the instances
-    /// (multi-master: only the instances). Use 0 for any free ports. Default: 3306, or free ports if it is in
-    /// use.
+    /// (multi-master: only the instances). Use 0 for any free ports. Default: the ports of the last run, or else
+    /// 3306. If they are in use, free ports.
     #[arg(long, value_name = "PORT", help_heading = "Network options")]
     pub(crate) port: Option<u16>,
     /// Give each endpoint an Aurora-style DNS name under DOMAIN and its own address in 127.0.0.0/8, all with
@@ -397,7 +397,8 @@ pub(crate) struct UpArgs {
     /// no cluster exists until a client creates one.
     #[arg(long, value_name = "PORT", conflicts_with_all = ["bind", "console", "partitionable"], help_heading = "Network options")]
     pub(crate) aws: Option<u16>,
-    /// Port of the web console, which shows the cluster and injects faults. Default: a free port.
+    /// Port of the web console, which shows the cluster and injects faults. Default: the port of the last run,
+    /// or a free port.
     #[arg(long, value_name = "PORT", help_heading = "Console options")]
     pub(crate) console: Option<u16>,
     /// Serve no web console.

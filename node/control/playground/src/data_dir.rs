@@ -138,6 +138,11 @@ pub(crate) struct PlaygroundMetadata {
     /// The first of the consecutive ports that are used for everything except MySQL connections.
     #[serde(rename = "block")]
     pub(crate) port_block: Option<u16>,
+    /// The first MySQL port and the console's port of the last run, which the next `up` prefers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mysql_port: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) console_port: Option<u16>,
     /// Path of the control socket, which release 0.4.0 requires after a downgrade. The path is wrong if the
     /// directory has been copied or moved.
     pub(crate) control: PathBuf,

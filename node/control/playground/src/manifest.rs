@@ -326,6 +326,8 @@ mod tests {
             bind: None,
             from_snapshot: false,
             port_block: None,
+            mysql_port: None,
+            console_port: None,
             control: PathBuf::new(),
         };
         assert_eq!(read(None, Some(&last)).expect("the same again").0, other);

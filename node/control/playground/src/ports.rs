@@ -87,6 +87,13 @@ impl PortBlock {
         self.first
     }
 
+    /// Returns whether a port of an earlier run, which had the block at `previous_first`, can be used again. If
+    /// another playground has that block now, it may need the port at any time.
+    pub(crate) fn may_keep(&self, port: u16, previous_first: Option<u16>) -> bool {
+        let is_lost = |first: u16| first != self.first && port.wrapping_sub(first) < PORTS_PER_BLOCK;
+        !self.excluded.contains(&port) && !previous_first.is_some_and(is_lost)
+    }
+
     pub(crate) fn exclude(&mut self, ports: impl IntoIterator<Item = u16>) {
         self.excluded.extend(ports);
     }

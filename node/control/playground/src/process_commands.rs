@@ -35,7 +35,7 @@ pub(crate) struct Process<'a> {
     has_disk: bool,
 }
 
-fn processes(report: &StatusReport) -> impl Iterator<Item = Process<'_>> {
+pub(crate) fn processes(report: &StatusReport) -> impl Iterator<Item = Process<'_>> {
     let process = |name, zone, state, has_disk| Process { name, zone, state, has_disk };
     let instances =
         report.instances.iter().map(move |one| process(&one.name, Some(&one.zone), one.state, false));

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crds::cluster::ClusterMode;
 use crds::names::Component;
+use crds::realism::RealismSpec;
 use crds::validate::ValidatedCluster;
 use node_api::command::{
     AdminUser, InstanceCommand, InstanceIdentity, NodeOptions, NodeTlsOptions, StorageCommand,
@@ -51,6 +52,8 @@ pub(crate) struct ClusterSetup {
     pub(crate) identity: ClusterIdentity,
     /// The cluster's manifest, serialized.
     pub(crate) manifest: String,
+    /// The manifest's current `spec.realism`.
+    pub(crate) realism: Option<RealismSpec>,
     pub(crate) credentials: Credentials,
     pub(crate) sql_setup: SqlSetup,
     /// The binary that all processes run.
@@ -92,6 +95,17 @@ pub(crate) struct AllocatedAddresses {
     pub(crate) processes: Vec<NodeProcess>,
 }
 
+impl AllocatedAddresses {
+    /// Returns the ports that clients connect to, starting with the one that `--port` sets.
+    pub(crate) fn mysql_ports(&self) -> impl Iterator<Item = u16> {
+        self.endpoints
+            .iter()
+            .chain(&self.instance_addresses)
+            .chain(&self.custom_addresses)
+            .map(SocketAddr::port)
+    }
+}
+
 /// Returns whether the supervisor, and not each instance, listens on the instances' client addresses. That keeps
 /// the instances on loopback, and lets a connection wait while the cluster is paused. The RDS API may enable
 /// auto-pause at any time.
@@ -102,12 +116,14 @@ pub(crate) fn has_instance_endpoints(args: &UpArgs, cluster: &ValidatedCluster) 
 /// Allocates addresses for the endpoints and processes. MySQL addresses are assigned as the command-line
 /// options specify, to the cluster and reader endpoints, the instances and the custom endpoints. All other ports come
 /// from the playground's reserved port block. A cluster keeps its `registered` addresses unless the options rule them out.
+/// Otherwise the MySQL addresses start at `previous_port`, if they are free.
 pub(crate) fn allocate_addresses(
     cluster: &ValidatedCluster,
     instances: Vec<InstanceListEntry>,
     args: &UpArgs,
     block: &mut PortBlock,
     registered: &[SocketAddr],
+    previous_port: Option<u16>,
 ) -> Result<AllocatedAddresses, PortsError> {
     let endpoints = match cluster.mode {
         ClusterMode::SingleMaster => 2,
@@ -121,15 +137,19 @@ pub(crate) fn allocate_addresses(
             && ports::have_shared_port(registered) == args.uses_shared_port()
             && (args.uses_shared_port() || first.ip() == args.bind_ip())
     };
-    let mut mysql = match args.uses_shared_port() {
-        _ if registered.first().is_some_and(fits) => {
-            registered.iter().try_for_each(|address| ports::listen(*address).map(drop))?;
-            registered.to_vec()
-        }
-        true => ports::shared_port_addresses(args.port, all_endpoints + usize::from(INSTANCES_MAX), block)?,
-        false => {
-            ports::mysql_addresses(args.bind_ip(), args.port, all_endpoints + usize::from(needed), block)?
-        }
+    let mut allocate = |port| match args.uses_shared_port() {
+        true => ports::shared_port_addresses(port, all_endpoints + usize::from(INSTANCES_MAX), block),
+        false => ports::mysql_addresses(args.bind_ip(), port, all_endpoints + usize::from(needed), block),
+    };
+    let mut mysql = if registered.first().is_some_and(fits) {
+        registered.iter().try_for_each(|address| ports::listen(*address).map(drop))?;
+        registered.to_vec()
+    } else if let Some(Ok(kept)) = previous_port.map(|port| allocate(Some(port))) {
+        // These ports may be in the block, and nothing listens on them yet.
+        block.exclude(kept.iter().map(SocketAddr::port));
+        kept
+    } else {
+        allocate(args.port)?
     };
     let custom_addresses = mysql.split_off(mysql.len() - cluster.endpoints.len());
     let instance_addresses = mysql.split_off(endpoints);

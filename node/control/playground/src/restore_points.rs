@@ -6,16 +6,16 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use console::restore_points::{FetchRestorePoints, RestorePoints, SnapshotInfo};
+use console::restore_points::{FetchRestorePoints, FindRestorePoint, RestorePoints, SnapshotInfo};
 use console::{ActionError, ActionFuture};
 use tokio::sync::oneshot;
 
 use crate::cluster_registry::OWN_CLUSTER;
 use crate::control::{self, ControlReplyTarget, ControlRequest, ControlResponse};
 use crate::data_dir::DataDir;
-use crate::process;
 use crate::snapshots::SnapshotDir;
 use crate::status::StatusReport;
+use crate::{error_chain, point_in_time, process};
 
 /// Timeout for a new clone to report its console address.
 const CLONE_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,6 +33,14 @@ pub(crate) fn restore_points_provider(
             let Ok(ControlResponse::Status(report)) = response.await else { return None };
             tokio::task::spawn_blocking(move || collect_restore_points(&layout, *report)).await.ok()
         })
+    })
+}
+
+pub(crate) fn restore_point_finder(layout: DataDir) -> FindRestorePoint {
+    Arc::new(move |time: &str| {
+        let time = time.parse().map_err(|rule| ActionError::Rejected(format!("the time {rule}")))?;
+        let found = point_in_time::find_restore_point(&layout, time);
+        found.map(|point| point.0).map_err(|error| ActionError::Rejected(error_chain(&error)))
     })
 }
 
@@ -102,6 +110,6 @@ fn run_playground_command(root: PathBuf, words: Vec<String>) -> Result<String, A
     let to_text = |text: &[u8]| String::from_utf8_lossy(text).trim().to_owned();
     match output.status.success() {
         true => Ok(to_text(&output.stdout)),
-        false => Err(ActionError::Rejected(to_text(&output.stderr))),
+        false => Err(ActionError::Rejected(to_text(&output.stderr).replacen("borealis-node: ", "", 1))),
     }
 }

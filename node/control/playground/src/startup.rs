@@ -14,7 +14,7 @@ use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::backup_commands;
 use crate::cluster_registry::{ClusterIdentity, ClusterRegistry};
-use crate::commands::{DEFAULT_USER, system_error};
+use crate::commands::{DEFAULT_USER, print_notice, system_error};
 use crate::custom_endpoints::CustomEndpoints;
 use crate::data_dir::{self, DataDir, DataDirError, DataDirLock, PlaygroundMetadata};
 use crate::endpoint_routing::EndpointRoutes;
@@ -114,23 +114,42 @@ impl ReservedCluster {
             None if args.no_instances => Vec::new(),
             None => instance_list::with_names(&accepted.cluster, &identity.base_name, &identity.suffix),
         };
+        // A container has fixed ports, and the RDS API chooses those of its clusters.
+        let last_run =
+            previous_record.as_ref().filter(|_| args.is_started_by_user() && args.container.is_none());
+        let may_keep = |port: &u16| block.may_keep(*port, last_run.and_then(|last| last.port_block));
+        let mysql_port = last_run.and_then(|last| last.mysql_port).filter(|_| args.port.is_none());
+        let console_port = last_run.and_then(|last| last.console_port).filter(|_| args.console.is_none());
+        let (kept_mysql_port, console_port) = (mysql_port.filter(may_keep), console_port.filter(may_keep));
+        block.exclude(console_port);
         let address_plan = process_config::allocate_addresses(
             &accepted.cluster,
             instances,
             args,
             &mut block,
             kept_addresses,
+            kept_mysql_port,
         )?;
+        if let Some((before, now)) = mysql_port.zip(address_plan.mysql_ports().next())
+            && before != now
+            && !args.supervise
+        {
+            print_notice(&format!(
+                "Warning: the first MySQL port is now {now}, because the ports from {before} are not free."
+            ));
+        }
         if address_plan.custom_addresses.last().or(address_plan.instance_addresses.last())
             != identity.addresses.last()
         {
             identity.address_block = block.first();
         }
         let listen_for_console = || {
-            ports::listen(SocketAddr::new(
-                args.bind_ip(),
-                args.console.map_or_else(|| block.next_port(), Ok)?,
-            ))
+            let listen = |port| ports::listen(SocketAddr::new(args.bind_ip(), port));
+            match console_port.filter(|port| address_plan.mysql_ports().all(|used| used != *port)).map(listen)
+            {
+                Some(Ok(listener)) => Ok(listener),
+                _ => listen(args.console.map_or_else(|| block.next_port(), Ok)?),
+            }
         };
         let console = (!args.no_console).then(listen_for_console).transpose()?;
         let archive_port =
@@ -172,6 +191,7 @@ impl ReservedCluster {
         layout: DataDir,
         user: &str,
     ) -> Result<PreparedCluster, PlaygroundError> {
+        let mysql_port = self.address_plan.mysql_ports().next();
         let ReservedCluster {
             accepted: ValidatedManifest { manifest, cluster, .. },
             previous_record,
@@ -217,6 +237,7 @@ impl ReservedCluster {
             .parameters
             .retain(|name, _| ![TEMPORARY_PARAMETER, READER_PARAMETER].contains(&name.as_str()));
         let text = serde_json::to_string(&public_manifest).expect("plain data becomes JSON");
+        let realism = manifest.spec.realism.clone();
         layout.write_metadata(&PlaygroundMetadata {
             cluster: manifest.metadata.name,
             suffix: identity.suffix.clone(),
@@ -228,6 +249,8 @@ impl ReservedCluster {
             bind: args.bind,
             from_snapshot,
             port_block: Some(block.first()),
+            mysql_port,
+            console_port: console.as_ref().and_then(|listener| Some(listener.local_addr().ok()?.port())),
             control: layout.control_socket(),
         })?;
         let mut threads = Vec::new();
@@ -250,6 +273,7 @@ impl ReservedCluster {
             cluster,
             identity,
             manifest: text,
+            realism,
             credentials: Credentials { user, password, database },
             binary: process::current_binary().map_err(system_error("locate the borealis-node binary"))?,
             endpoints,

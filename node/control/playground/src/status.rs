@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 pub(crate) use console::cluster_view::NodeState as ProcessState;
+use console::health::Health;
 use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use crds::target_time::format_unix_ms;
@@ -13,7 +14,6 @@ use node_api::replication::ReplicationStatus;
 use node_api::{Fault, ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};
 
-use self::health::Health;
 pub(crate) use self::health::auto_pause_health;
 use crate::fault_proxy::PartitionKind;
 

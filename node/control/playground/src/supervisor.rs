@@ -102,8 +102,8 @@ enum SupervisorEvent {
 
 struct Supervisor {
     setup: ClusterSetup,
-    /// The cluster view that the console shows.
-    console_view: watch::Sender<Arc<ClusterView>>,
+    /// The cluster view that the console shows, if there is a console.
+    console_view: Option<watch::Sender<Arc<ClusterView>>>,
     /// The credentials that the console accepts and uses.
     login: watch::Sender<ConsoleLogin>,
     /// Device and inode of the data directory at startup.
@@ -152,10 +152,8 @@ pub(crate) async fn run(
         let _ = requests.send(SupervisorEvent::Request { request: send_request, reply_to });
     };
     let (login, console_login) = watch::channel(web_console::console_login(&setup));
-    let console_view = web_console::start(&setup, console_login, send_request);
     let mut supervisor = Supervisor {
-        console_view: console_view
-            .map_err(|source| PlaygroundError::System { action: "start the console", source })?,
+        console_view: None,
         login,
         data_dir_identity: setup.layout.device_and_inode(),
         events,
@@ -182,6 +180,9 @@ pub(crate) async fn run(
         started: Instant::now(),
         setup,
     };
+    let view = web_console::cluster_view(&supervisor.setup, &supervisor.report());
+    supervisor.console_view = web_console::start(&supervisor.setup, view, console_login, send_request)
+        .map_err(|source| PlaygroundError::System { action: "start the console", source })?;
     supervisor.listen_for_requests()?;
     supervisor.listen_for_signals()?;
     supervisor.schedule_event(timeout, SupervisorEvent::StartupTimedOut);

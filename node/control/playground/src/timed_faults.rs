@@ -14,7 +14,7 @@ use crate::PlaygroundError;
 use crate::commands::{fetch_resumed_status, fetch_status, print_line, send_request, wait_for_status_change};
 use crate::control::{ControlRequest, ProcessAction};
 use crate::data_dir::{DataDir, DataDirError};
-use crate::process_commands::{WRITER, resolve_targets};
+use crate::process_commands::{WRITER, processes, resolve_targets};
 use crate::status::{ProcessState, StatusReport, join_names};
 
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ pub(crate) enum BreakCommand {
 pub(crate) fn run(layout: &DataDir, command: &BreakCommand) -> Result<(), PlaygroundError> {
     match command {
         BreakCommand::Start(command) => start(layout, command),
-        BreakCommand::Heal { targets } => heal(layout, targets),
+        BreakCommand::Heal { targets } => heal(layout, targets).map(|text| print_line(&text)),
     }
 }
 
@@ -74,7 +74,7 @@ fn start(layout: &DataDir, command: &TimedFaultCommand) -> Result<(), Playground
     Ok(())
 }
 
-fn heal(layout: &DataDir, targets: &[String]) -> Result<(), PlaygroundError> {
+fn heal(layout: &DataDir, targets: &[String]) -> Result<String, PlaygroundError> {
     if targets.iter().any(|target| target == WRITER) {
         let text = "the writer changes during a fault: name the instance, or no target to end all faults";
         return Err(PlaygroundError::Rejected(text.to_owned()));
@@ -94,8 +94,44 @@ fn heal(layout: &DataDir, targets: &[String]) -> Result<(), PlaygroundError> {
         send_request(layout, &ControlRequest::Heal { name: None, other: None })?;
         lines.push("The network partitions are healed.".to_owned());
     }
-    print_line(&if lines.is_empty() { "There is no fault to end.".to_owned() } else { lines.join("\n") });
-    Ok(())
+    Ok(if lines.is_empty() { "There is no fault to end.".to_owned() } else { lines.join("\n") })
+}
+
+/// Ends the fault and the network partitions of one node, or of all nodes.
+pub(crate) fn heal_node(layout: &DataDir, name: Option<String>) -> Result<String, PlaygroundError> {
+    let report = fetch_status(layout)?;
+    let text = heal(layout, name.as_slice())?;
+    let mut partitions = report.partitions.iter().flatten();
+    match name.filter(|name| partitions.any(|cut| cut.from == *name || cut.to == *name)) {
+        Some(name) => {
+            let text = format!("The network partitions of {name} are healed.");
+            send_request(layout, &ControlRequest::Heal { name: Some(name), other: None }).map(|_| text)
+        }
+        None => Ok(text),
+    }
+}
+
+/// Undoes `break`, `partition`, `pause`, `kill` and `stop`, for one node or for all processes.
+pub(crate) fn recover(layout: &DataDir, name: Option<String>) -> Result<String, PlaygroundError> {
+    let apply = |action, states: &[ProcessState]| -> Result<(), PlaygroundError> {
+        let report = fetch_status(layout)?;
+        // The instances of a paused cluster are stopped, but have no fault.
+        let is_auto_paused =
+            |process: &str| report.is_auto_paused() && report.instances.iter().any(|one| one.name == process);
+        let selected = processes(&report).filter(|process| {
+            states.contains(&process.state)
+                && name.as_ref().map_or(!is_auto_paused(process.name), |name| name == process.name)
+        });
+        for process in selected {
+            send_request(layout, &ControlRequest::Process(action, process.name.to_owned()))?;
+        }
+        Ok(())
+    };
+    // A paused process could not confirm the end of its fault.
+    apply(ProcessAction::Resume, &[ProcessState::Paused])?;
+    heal_node(layout, name.clone())?;
+    apply(ProcessAction::Start, &[ProcessState::Dead, ProcessState::Stopped])?;
+    Ok(format!("Ended the faults of {}.", name.as_deref().unwrap_or("all nodes")))
 }
 
 pub(crate) fn is_kept_down(layout: &DataDir, name: &str) -> bool {

@@ -68,7 +68,7 @@ impl NewDeployment {
             registry.identity(blue).ok_or_else(|| rejected("the cluster has been deleted"))?;
         let (block, identity) = allocate_identity(&registry, blue_identity)?;
         let mut record = green_record(&source, &identity, options)?;
-        record.port_block = Some(block.first());
+        (record.port_block, record.mysql_port, record.console_port) = (Some(block.first()), None, None);
         let (manifest, _) = manifest::read(None, Some(&record))?;
         let origin = manifest::ManifestOrigin::without_file("green's configuration");
         let accepted = manifest::validate_for_playground(manifest, origin)?;

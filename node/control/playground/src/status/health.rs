@@ -1,41 +1,12 @@
 //! Summarizes a status report in one line: whether the cluster accepts writes, and which nodes are down.
 
-use std::fmt;
-
+use console::health::{Health, HealthState};
 use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
-use serde::Serialize;
 
 use super::{ProcessState, StatusReport};
 use crate::commands::fetch_status;
 use crate::data_dir::DataDir;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum HealthState {
-    Healthy,
-    /// The cluster accepts writes, but a node is down or unreachable, or a table needs repair.
-    Degraded,
-    /// The cluster accepts no writes, or none through its cluster endpoint.
-    Unavailable,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Health {
-    pub(crate) state: HealthState,
-    pub(crate) summary: String,
-}
-
-impl fmt::Display for Health {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = match self.state {
-            HealthState::Healthy => "Healthy",
-            HealthState::Degraded => "Degraded",
-            HealthState::Unavailable => "Unavailable",
-        };
-        write!(out, "{state}: {}", self.summary)
-    }
-}
 
 /// Returns whether a cluster with auto-pause is available, without a connection that would keep it from pausing.
 /// Returns `None` if auto-pause is disabled or the cluster is not running.

@@ -89,6 +89,7 @@ impl Supervisor {
         for (name, value) in new {
             now.entry(name).or_insert(value);
         }
+        self.setup.realism = realism;
         self.setup.manifest = serde_json::to_string(manifest).expect("plain data becomes JSON");
         Ok(())
     }

@@ -85,14 +85,16 @@ impl Supervisor {
         });
         self.setup.custom_endpoints.update_routes(&self.setup.routes.borrow());
         self.notify_status_watchers();
-        let now = web_console::cluster_view(&self.setup);
-        self.console_view.send_if_modified(|last| {
-            let changed = **last != now;
-            if changed {
-                *last = Arc::new(now);
-            }
-            changed
-        });
+        if let Some(console_view) = &self.console_view {
+            let now = web_console::cluster_view(&self.setup, &self.report());
+            console_view.send_if_modified(|last| {
+                let changed = **last != now;
+                if changed {
+                    *last = Arc::new(now);
+                }
+                changed
+            });
+        }
         if self.announced && self.waiting_for_ready.is_empty() && !self.setup.sql_setup.is_pending {
             return;
         }
