@@ -8,7 +8,7 @@ const MARKER_SPAN = 10_000;
 /** Pixels around the plot area, for the axis labels and the markers' numbers. */
 const MARGIN = { left: 42, right: 14, top: 16, bottom: 18 };
 /** @type {Partial<Record<State, string>>} */
-const FAULTS = { dead: "exited", paused: "was paused", stopped: "was stopped" };
+const FAULTS = { dead: "exited", paused: "was frozen", stopped: "was stopped" };
 
 /**
  * What a member adds to a plot: from its counts now and before, and the seconds between.

@@ -165,7 +165,7 @@ function factsOf(member) {
   const { status } = member;
   /** @type {[string, string][]} */
   const facts = [["State", describeState(member)]];
-  if (member.fault) facts.push(["Fault", describeFaultEnd(member)]);
+  if (member.fault) facts.push(["Duration", describeFaultEnd(member)]);
   facts.push(["Zone", member.zone]);
   if (member.instance) {
     facts.push(["Role", role(member)], ["Connections", String(status?.connections ?? "–")]);

@@ -79,7 +79,6 @@ export class Lesson {
   other = "";
   /** What the last step has observed, for the text of the next one. */
   finding = "";
-  isOver = false;
   application = new Application((statement) => this.execute(statement), []);
   /** @type {(() => void) | null} Removes what the lesson has added to the rest of the page. */
   cleanUp = null;
@@ -107,6 +106,10 @@ export class Lesson {
     );
     byId("lesson").hidden = false;
     byId("lesson-menu").hidden = true;
+  }
+
+  get isOver() {
+    return this.abort.signal.aborted;
   }
 
   /**
@@ -230,7 +233,7 @@ export class Lesson {
   }
 
   stop() {
-    this.isOver = true;
+    this.abort.abort();
     this.application.stop();
     this.cleanUp?.();
   }
@@ -248,7 +251,6 @@ export class Lesson {
     // After an interruption, the faults may belong to another page's lesson.
     if (this.isOver) return;
     this.stop();
-    this.abort.abort();
     await runAction(byId("lesson-list"), byId("lesson-outcome"), "Ending the lesson …", async () => {
       // A frozen instance gets its settings back only after it has recovered.
       const [, recovery] = await Promise.all([request("lesson/end", { id: this.id }), act("recover")]);
