@@ -39,6 +39,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Parses the command line, runs the command and returns its exit code.
 pub fn main() -> ExitCode {
+    node_os::tied_child::run_watchdog_if_requested();
     let arguments = args::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
     let interactive =
         matches!(&arguments.command, NodeCommand::Playground(args) if !args.runs_in_background());

@@ -171,9 +171,7 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
 
 /// Returns the host name.
 pub(crate) fn hostname() -> Result<String, NodeRoleError> {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .map_err(|source| NodeRoleError::System { action: "read the host name", source })?;
-    Ok(name.trim().to_owned())
+    node_os::host::name().map_err(|source| NodeRoleError::System { action: "read the host name", source })
 }
 
 /// Reads a small text file, without the newline at its end.

@@ -25,7 +25,7 @@ static FROZEN_UNTIL: AtomicU64 = AtomicU64::new(0);
 /// Prepares the process for freezes. Call this on the main thread.
 pub(super) fn install_handler() {
     // SAFETY: all zeros are a valid `sigaction` with an empty mask. The handler is async-signal-safe: it reads an
-    // atomic and the clock, and makes system calls that do not change `errno`.
+    // atomic and the clock, makes system calls, and restores `errno`.
     let result = unsafe {
         let mut action: libc::sigaction = zeroed();
         action.sa_sigaction = wait_while_frozen as extern "C" fn(c_int) as usize;
@@ -79,10 +79,12 @@ fn is_frozen() -> bool {
 }
 
 extern "C" fn wait_while_frozen(_signal: c_int) {
+    let interrupted_errno = errno::errno();
     if is_frozen() {
         signal_next_thread();
     }
     while is_frozen() {
         let _ = poll(&mut [], Some(&CHECK_INTERVAL));
     }
+    errno::set_errno(interrupted_errno);
 }

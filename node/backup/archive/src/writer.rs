@@ -180,7 +180,7 @@ impl ArchiveWriter {
         let Some((mut file, chunk)) = self.chunk.take() else { return Ok(()) };
         let number = self.index.chunks.last().expect("the open chunk is the last one in the index").0;
         let path = chunk_path(&self.dir, number);
-        let written = file.write_all(&chunk.finish()).and_then(|()| file.sync_all());
+        let written = file.write_all(&chunk.finish()).and_then(|()| node_os::file::sync_all(&file));
         // The change log file's directory entry must be durable before the `head` file records it as the
         // newest complete file.
         let written = written.and_then(|()| node_atomic_file::sync_dir(&self.dir.join("chunks")));

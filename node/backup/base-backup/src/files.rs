@@ -95,7 +95,9 @@ pub(crate) fn create_directories(into: &Path, files: &[BackupFile]) -> Result<Ve
 /// Makes files and directories durable.
 pub(crate) fn sync_all(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), BaseBackupError> {
     for path in paths {
-        File::open(&path).and_then(|file| file.sync_all()).map_err(file_error("write", &path))?;
+        File::open(&path)
+            .and_then(|file| node_os::file::sync_all(&file))
+            .map_err(file_error("write", &path))?;
     }
     Ok(())
 }

@@ -132,7 +132,7 @@ impl UploadSession<'_> {
             incarnations.push(self.incarnation.clone());
         }
         self.state.write(archive)?;
-        let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
+        let host = node_os::host::name().unwrap_or_default();
         let path = fs::canonicalize(archive).map_err(file_error("find", archive))?;
         let path = PathBuf::from(path.to_string_lossy().into_owned());
         let owner =

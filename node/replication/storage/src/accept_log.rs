@@ -11,9 +11,9 @@
 //! ```
 //!
 //! A batch's checksum covers everything after it. Sequence numbers count batches and generations count
-//! segments, both without gaps. Each append is a single synchronous write (`O_DSYNC`, which is one system
-//! call and was measured to be no slower than direct I/O of whole pages), and the next append starts only
-//! after it returns.
+//! segments, both without gaps. Each append is a single synchronous write (`O_DSYNC`, which on Linux is one
+//! system call and was measured to be no slower than direct I/O of whole pages), and the next append starts
+//! only after it returns.
 //!
 //! Invariant: only the last batch ever written can be torn, and that batch was never acknowledged. A damaged
 //! batch followed by a valid one means that the disk lost durable data: [`AcceptLogError::Damaged`].
@@ -22,12 +22,12 @@
 //! that is still needed, so that older segments can be dropped whole.
 
 use std::collections::VecDeque;
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use rustix::fs::OFlags;
+use node_os::file::{SynchronousFile, sync_all};
 
 use crate::disk::{FileError, file_error, ignore_not_found, sync_dir};
 use crate::format_versions::LOG_FORMAT;
@@ -99,7 +99,7 @@ pub(crate) struct AcceptLog {
     /// The live segments, oldest first.
     segments: VecDeque<Segment>,
     /// The open file of the newest segment, once one has been started.
-    active: Option<File>,
+    active: Option<SynchronousFile>,
     /// Sequence number of the next batch.
     sequence: u64,
     spares: Vec<PathBuf>,
@@ -274,10 +274,13 @@ impl AcceptLog {
 
     /// Writes the segment's header and first batch into a preallocated spare file and then renames that file,
     /// so that a segment is never seen incomplete.
-    fn prepare_segment(&self, spare: &Path, path: &Path, start: &[u8]) -> Result<File, AcceptLogError> {
-        let mut options = OpenOptions::new();
-        options.write(true).custom_flags(OFlags::DSYNC.bits() as i32);
-        let file = options.open(spare).map_err(file_error("open", spare))?;
+    fn prepare_segment(
+        &self,
+        spare: &Path,
+        path: &Path,
+        start: &[u8],
+    ) -> Result<SynchronousFile, AcceptLogError> {
+        let file = SynchronousFile::open(spare).map_err(file_error("open", spare))?;
         file.write_all_at(start, 0).map_err(file_error("write", spare))?;
         std::fs::rename(spare, path).map_err(file_error("rename", spare))?;
         if let Err(error) = sync_dir(&self.dir) {
@@ -298,7 +301,7 @@ fn fill_with_zeros(path: &Path, bytes: u64) -> Result<(), FileError> {
         file.write_all_at(&zeros[..len as usize], at).map_err(file_error("preallocate", path))?;
         at += len;
     }
-    file.sync_all().map_err(file_error("sync", path))
+    sync_all(&file).map_err(file_error("sync", path))
 }
 
 fn segment_header(generation: u64, first_sequence: u64) -> Vec<u8> {

@@ -84,6 +84,7 @@ mod tests {
 
     /// This is one test because the hints are shared by the whole process.
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
     async fn a_hint_is_preferred_until_it_expires_and_a_wrong_one_does_no_harm() {
         let by_name = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let port = by_name.local_addr().expect("it is bound").port();

@@ -14,7 +14,6 @@ use node_core::ids::{BulkPayloadId, Key, TxnId, VersionVector};
 use node_core::purge::PurgeStage;
 use node_core::wire::{ChangeFeedItem, RowVersions};
 use node_locks::{Condvar, Mutex};
-use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
 
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
@@ -49,9 +48,6 @@ const WORKER_RESUME_INTERVAL: Duration = Duration::from_secs(60);
 /// A huge transaction is written at low CPU priority only until this many bytes of later transactions are
 /// waiting, so that linearizable reads do not wait for an entire bulk load.
 const LOW_PRIORITY_BACKLOG_BYTES: usize = 64 << 20;
-/// Nice value of the thread that writes a huge transaction. It gets about a tenth of the CPU time of a normal
-/// thread.
-const BACKGROUND_NICE: i32 = 10;
 /// While a huge transaction is written, waiting reads that it does not affect are released at this interval.
 const READ_RELEASE_INTERVAL: Duration = Duration::from_millis(10);
 /// Delay before disk space reclamation is retried if this node is not a voting member of the volume.
@@ -575,9 +571,7 @@ fn run_in_background<T: Send>(
     let (open, works) = mpsc::channel::<()>();
     thread::scope(|scope| {
         let work = move || {
-            // On Linux this affects only the calling thread. If it is not permitted, the thread keeps its
-            // normal priority.
-            if low_priority && let Err(error) = setpriority_process(None, BACKGROUND_NICE) {
+            if low_priority && let Err(error) = node_os::thread::lower_priority() {
                 tracing::debug!(%error, "cannot lower the thread priority; writing a huge transaction at normal priority");
             }
             let done = work();

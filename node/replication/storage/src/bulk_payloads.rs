@@ -354,11 +354,11 @@ impl BulkPayloadStore {
         checksum = crc32c::crc32c_append(checksum, &bytes);
         if upto == total {
             file.write_all_at(&checksum.to_le_bytes(), upto).map_err(io_error("write", part))?;
-            file.sync_all().map_err(io_error("sync", part))?;
+            node_os::file::sync_all(&file).map_err(io_error("sync", part))?;
             std::fs::rename(part, part.with_extension("rec")).map_err(io_error("complete", part))?;
-            File::open(&self.dir).and_then(|dir| dir.sync_all()).map_err(io_error("complete", part))?;
+            crate::disk::sync_dir(&self.dir).map_err(io_error("complete", part))?;
         } else if upto - synced >= SYNC_BYTES {
-            file.sync_data().map_err(io_error("sync", part))?;
+            node_os::file::sync_data(&file).map_err(io_error("sync", part))?;
             synced = upto;
         }
         Ok((file, upto, checksum, synced))
@@ -711,7 +711,7 @@ fn delete_incrementally(path: &Path) -> io::Result<bool> {
         return std::fs::remove_file(path).map(|()| true);
     }
     file.set_len(bytes - DELETE_STEP_BYTES)?;
-    file.sync_all().map(|()| false)
+    node_os::file::sync_all(&file).map(|()| false)
 }
 
 /// Parses a payload ID from a file name without its extension.

@@ -48,7 +48,7 @@ pub(crate) fn stop_if_damaged(shared: &StorageContext, error: &RowStoreError) {
 pub(crate) fn write_damage_marker(dir: &Path, reason: &str) -> io::Result<()> {
     let mut file = File::create(dir.join(MARKER_FILE))?;
     file.write_all(reason.as_bytes())?;
-    file.sync_all()?;
+    node_os::file::sync_all(&file)?;
     disk::sync_dir(dir)
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub(crate) use node_atomic_file::sync_dir;
-use rustix::fs::{Advice, fadvise, statvfs};
+use rustix::fs::statvfs;
 
 /// Upper limit of [`DiskSpace::reserve`].
 const RESERVE_BYTES: u64 = 64 << 20;
@@ -78,10 +78,4 @@ impl DiskSpace {
 pub fn space(path: &Path) -> io::Result<DiskSpace> {
     let found = statvfs(path)?;
     Ok(DiskSpace { total: found.f_blocks * found.f_frsize, free: found.f_bavail * found.f_frsize })
-}
-
-/// Evicts a file from the page cache, so that the next read comes from the disk.
-pub(crate) fn evict_page_cache(file: &File) {
-    // `fadvise` is only a hint, so errors are ignored.
-    let _ = fadvise(file, 0, None, Advice::DontNeed);
 }

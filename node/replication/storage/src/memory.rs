@@ -14,7 +14,7 @@ const OVERHEAD_BYTES_MIN: usize = 96 << 20;
 /// `host_divisor`, whichever is less. The host is shared with other nodes. Returns `usize::MAX` if neither is
 /// known.
 pub fn memory_limit_fraction(container_divisor: usize, host_divisor: usize) -> usize {
-    let host = parse_mem_total(&read("/proc/meminfo"));
+    let host = node_os::host::memory_bytes();
     let shares =
         [container_limit().map(|bytes| bytes / container_divisor), host.map(|bytes| bytes / host_divisor)];
     shares.into_iter().flatten().min().unwrap_or(usize::MAX)
@@ -22,7 +22,7 @@ pub fn memory_limit_fraction(container_divisor: usize, host_divisor: usize) -> u
 
 /// Returns the size of an instance's row cache if none is configured.
 pub fn default_cache_bytes() -> usize {
-    cache_bytes_for(parse_mem_total(&read("/proc/meminfo")), container_limit())
+    cache_bytes_for(node_os::host::memory_bytes(), container_limit())
 }
 
 /// Several instances may share a host, but a container's memory belongs to one.
@@ -60,13 +60,6 @@ fn apply_share(limit: usize, share: &str) -> Option<usize> {
     (1..=whole).contains(&part).then(|| limit / whole * part)
 }
 
-/// Parses the host's total memory, in bytes, from the contents of `/proc/meminfo`.
-fn parse_mem_total(meminfo: &str) -> Option<usize> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kibibytes: usize = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kibibytes << 10)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,9 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn host_memory_is_parsed_in_bytes() {
-        assert_eq!(parse_mem_total("MemTotal:       24576 kB\nMemFree:  1 kB\n"), Some(24 << 20));
-        assert_eq!(parse_mem_total("MemFree:  1 kB\n"), None);
+    fn fraction_of_the_host_memory_is_in_bytes() {
         assert!(memory_limit_fraction(2, 16) > 1 << 20, "this machine has some");
     }
 

@@ -74,7 +74,7 @@ pub enum StorageError {
     Bootstrap(#[from] RestoreBackupError),
     #[error("the storage node's main thread failed")]
     Driver(#[from] DriverError),
-    #[error("failed to wait for network connections with epoll")]
+    #[error("failed to wait for network connections")]
     Poll(#[source] io::Error),
     #[error("failed to start a thread")]
     Spawn(#[source] io::Error),

@@ -1,23 +1,19 @@
 //! Reads the incoming connections of a storage node on its two `network` threads.
 //!
-//! Both threads wait on one epoll instance, and the kernel wakes one of them for each event. That thread reads
+//! Both threads wait on one poller, and the kernel wakes one of them for each event. That thread reads
 //! every ready connection and then runs the queued requests as a batch, so a vote needs no second thread.
 //!
 //! Invariant: one thread always keeps reading, so a heartbeat never waits for the disk. Only one thread at a
 //! time runs a batch ([`crate::inbox`]), and that thread holds no unread event and no lock of a connection.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::os::fd::OwnedFd;
+use std::io::{self, PipeReader, PipeWriter, Write};
 use std::sync::Arc;
 
 use node_core::ids::ConnectionId;
 use node_core::wire::Request;
 use node_locks::Mutex;
-use rustix::buffer::spare_capacity;
-use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
-use rustix::event::{EventfdFlags, eventfd};
-use rustix::io::Errno;
+use node_os::poller::{Event, Events, Poller, Trigger};
 use tokio::sync::oneshot;
 
 use crate::driver::DriverError;
@@ -27,15 +23,14 @@ use crate::transport::{PolledReceiver, ReadOutcome, TransportError};
 
 /// One thread may run a batch while the other thread reads.
 pub(crate) const NETWORK_THREADS: usize = 2;
-/// Maximum number of events per epoll call.
+/// Maximum number of events per wait.
 const EVENTS_MAX: usize = 64;
 /// Maximum size of one socket read.
 const READ_BYTES: usize = 64 << 10;
-/// The epoll token of the stop signal. The token of a connection is its ID.
+/// The poller's token of the stop signal. The token of a connection is its ID.
 const STOP_TOKEN: u64 = u64::MAX;
-/// The events are edge-triggered, because a level-triggered event would wake both threads.
-const INTEREST: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(EventFlags::ET);
-const CLOSING: EventFlags = EventFlags::RDHUP.union(EventFlags::HUP).union(EventFlags::ERR);
+/// A level-triggered event would wake both threads.
+const TRIGGER: Trigger = Trigger::Edge;
 
 /// Whether a connection may be read further.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +52,8 @@ struct ConnectionReader {
 type ReaderSlot = Mutex<Option<ConnectionReader>>;
 
 pub(crate) struct ConnectionPoller {
-    epoll: OwnedFd,
-    stop: OwnedFd,
+    sockets: Poller,
+    stop: (PipeReader, PipeWriter),
     readers: Mutex<BTreeMap<u64, Arc<ReaderSlot>>>,
 }
 
@@ -79,9 +74,9 @@ impl Drop for PollerRegistration<'_> {
 
 impl ConnectionPoller {
     pub(crate) fn new() -> io::Result<ConnectionPoller> {
-        let (epoll, stop) = (epoll::create(CreateFlags::CLOEXEC)?, eventfd(0, EventfdFlags::CLOEXEC)?);
-        epoll::add(&epoll, &stop, EventData::new_u64(STOP_TOKEN), EventFlags::IN)?;
-        Ok(ConnectionPoller { epoll, stop, readers: Mutex::default() })
+        let (sockets, stop) = (Poller::new()?, io::pipe()?);
+        sockets.add(&stop.0, STOP_TOKEN, Trigger::Level)?;
+        Ok(ConnectionPoller { sockets, stop, readers: Mutex::default() })
     }
 
     /// Passes the connection's requests to `dispatch` on the network threads, until `dispatch` or a simulated
@@ -99,8 +94,7 @@ impl ConnectionPoller {
         let _registration = PollerRegistration { poller: self, token };
         {
             let mut slot = slot.lock();
-            epoll::add(&self.epoll, &receiver, EventData::new_u64(token), INTEREST)
-                .map_err(|error| TransportError::Poll(error.into()))?;
+            self.sockets.add(&receiver, token, TRIGGER).map_err(TransportError::Poll)?;
             *slot = Some(ConnectionReader { receiver, dispatch: Box::new(dispatch), result });
         }
         finished.await.expect("a registered reader is dropped only after it has sent its result")
@@ -112,16 +106,12 @@ impl ConnectionPoller {
         &self,
         mut run_batches: impl FnMut() -> Result<(), DriverError>,
     ) -> Result<(), StorageError> {
-        let (mut events, mut scratch) = (Vec::with_capacity(EVENTS_MAX), vec![0; READ_BYTES]);
+        let (mut events, mut scratch) = (Events::with_capacity(EVENTS_MAX), vec![0; READ_BYTES]);
         loop {
-            match epoll::wait(&self.epoll, spare_capacity(&mut events), None) {
-                Ok(_) | Err(Errno::INTR) => {}
-                Err(error) => return Err(StorageError::Poll(error.into())),
-            }
-            for event in events.drain(..) {
-                match (event.data.u64(), event.flags) {
-                    (STOP_TOKEN, _) => return Ok(()),
-                    (token, flags) => self.read_connection(token, &mut scratch, flags.intersects(CLOSING)),
+            for event in self.sockets.wait(&mut events, None).map_err(StorageError::Poll)? {
+                match event {
+                    Event { token: STOP_TOKEN, .. } => return Ok(()),
+                    Event { token, is_closing } => self.read_connection(token, &mut scratch, is_closing),
                 }
             }
             run_batches()?;
@@ -130,7 +120,7 @@ impl ConnectionPoller {
 
     /// Makes the network threads return from [`ConnectionPoller::run`].
     pub(crate) fn stop(&self) {
-        rustix::io::write(&self.stop, &1u64.to_ne_bytes()).expect("an eventfd accepts a small increment");
+        (&self.stop.1).write_all(&[0]).expect("an open pipe has room for a few bytes");
     }
 
     fn read_connection(&self, token: u64, scratch: &mut [u8], is_closing: bool) {
@@ -147,11 +137,11 @@ impl ConnectionPoller {
             (ReadOutcome::Ended(end), _) => Some(end),
             (_, ReadFlow::Pause) => None,
             (ReadOutcome::Drained, ReadFlow::Continue) => return,
-            // Modifying the registration queues a new event behind the events of the other connections.
+            // Rearming queues a new event behind the events of the other connections.
             (ReadOutcome::Yielded, ReadFlow::Continue) => {
-                match epoll::modify(&self.epoll, &reader.receiver, EventData::new_u64(token), INTEREST) {
+                match self.sockets.rearm(&reader.receiver, token, TRIGGER) {
                     Ok(()) => return,
-                    Err(error) => Some(Err(TransportError::Poll(error.into()))),
+                    Err(error) => Some(Err(TransportError::Poll(error))),
                 }
             }
         };
@@ -162,7 +152,7 @@ impl ConnectionPoller {
     }
 
     fn take_reader(&self, slot: &mut Option<ConnectionReader>) -> Option<ConnectionReader> {
-        // Deleting cannot fail, because a reader is in its slot only while its socket is registered.
-        slot.take().inspect(|reader| _ = epoll::delete(&self.epoll, &reader.receiver))
+        // Removing cannot fail, because a reader is in its slot only while its socket is registered.
+        slot.take().inspect(|reader| _ = self.sockets.remove(&reader.receiver))
     }
 }

@@ -2,16 +2,12 @@
 //! low-water mark (the oldest snapshot still in use).
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_core::wire::CachedEncoding;
 use node_locks::Mutex;
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
-};
-use tokio::io::unix::AsyncFd;
+use node_os::timer::Timer;
 
 use crate::node_context::StorageContext;
 
@@ -21,21 +17,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const UNRESPONSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Schedules the next check. On an idle volume, each heartbeat postpones the check until an instance would become
-/// unresponsive. A kernel timer allows that without waking the waiting thread, and Tokio's timers do not.
+/// unresponsive.
 pub(crate) struct TopologyTimer {
-    timer: AsyncFd<OwnedFd>,
+    timer: Timer,
     /// Locked while the timer is set, so that an outdated deadline cannot replace a newer one.
     checked_at: Mutex<Instant>,
 }
 
 impl TopologyTimer {
-    #[allow(unsafe_code, reason = "Tokio has no safe way to register a file descriptor")]
     pub(crate) fn new() -> io::Result<TopologyTimer> {
-        let timer =
-            timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
-        // SAFETY: an `OwnedFd` stays open, and refers to the same timer, until it is dropped.
-        let timer = unsafe { AsyncFd::register(timer) }?;
-        Ok(TopologyTimer { timer, checked_at: Mutex::new(Instant::now()) })
+        Ok(TopologyTimer { timer: Timer::new()?, checked_at: Mutex::new(Instant::now()) })
     }
 
     pub(crate) fn reschedule(&self, shared: &StorageContext) {
@@ -50,33 +41,21 @@ impl TopologyTimer {
             _ if any_silent => *checked_at + UNRESPONSIVE_CHECK_INTERVAL,
             _ => *checked_at + CHECK_INTERVAL,
         };
-        // A delay of zero would stop the timer.
-        let delay = due.saturating_duration_since(Instant::now()).max(Duration::from_nanos(1));
-        let it_value = Timespec::try_from(delay).expect("the delay is a few seconds at most");
-        let once = Itimerspec { it_interval: Timespec::default(), it_value };
-        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)
-            .expect("the timer and its delay are valid");
-    }
-
-    async fn expired(&self) {
-        // Setting the timer again resets its count, so it need not be read.
-        if let Ok(mut ready) = self.timer.readable().await {
-            ready.clear_ready();
-        }
+        self.timer.set(due);
     }
 }
 
 /// Broadcasts topology changes until the task is dropped.
 pub(crate) async fn run_topology_loop(shared: Arc<StorageContext>) {
-    let timer = &shared.topology_timer;
+    let schedule = &shared.topology_timer;
     loop {
-        timer.reschedule(&shared);
+        schedule.reschedule(&shared);
         tokio::select! {
-            () = timer.expired() => {}
+            () = schedule.timer.expired() => {}
             () = shared.topology_changed.notified() => {}
         }
         let now = Instant::now();
-        *timer.checked_at.lock() = now;
+        *schedule.checked_at.lock() = now;
         shared.reads.expire(now, shared.stall_reason.lock().as_deref());
         let writer_slots = shared.writer_slots.lock().clone();
         let (topology, connections, low) = {

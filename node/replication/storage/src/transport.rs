@@ -105,7 +105,7 @@ pub enum TransportError {
     #[error("connection lost: {0}")]
     Broken(io::Error),
     /// This process lacks a resource, such as a file descriptor. The peer is still connected.
-    #[error("failed to register the connection with epoll")]
+    #[error("failed to register the connection with the poller")]
     Poll(#[source] io::Error),
     #[error("the other node sent a network message that cannot be decoded")]
     Decode(#[source] DecodeError),
@@ -612,8 +612,7 @@ fn open<S: Wire, R>(
     socket.set_tcp_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
     socket.set_tcp_keepalive(&keepalive)?;
-    socket.set_tcp_user_timeout(Some(KEEPALIVE_TIMEOUT))?;
-    socket.set_tcp_notsent_lowat(UNSENT_BYTES)?;
+    node_os::socket::limit_outstanding_data(&socket, UNSENT_BYTES, KEEPALIVE_TIMEOUT)?;
     socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
     let (socket, write) = stream.into_split();
     let outbox = Outbox::new(write, first);

@@ -4,7 +4,7 @@
 //! machine, and [`client`] handles commands and encodes results through [`responder`]. Sockets are blocking.
 //! A command is read, executed and answered on one worker thread ([`workers`]), because handing each query to
 //! another thread doubles its cost. A connection that has been idle briefly is *parked*: its socket is
-//! registered with the epoll instance of the [`reactor`], and it holds no thread. A new worker starts
+//! registered with the poller of the [`reactor`], and it holds no thread. A new worker starts
 //! whenever a connection is ready and no worker is free, so sessions waiting for a lock never block the lock
 //! holder's COMMIT.
 //!

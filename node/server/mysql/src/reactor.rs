@@ -8,11 +8,8 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::buffer::spare_capacity;
-use rustix::event::Timespec;
-use rustix::event::epoll::{self, EventData, EventFlags};
-use rustix::io::Errno;
-use rustix::net::sockopt;
+use node_os::poller::{Events, Trigger};
+use rustix::net::{AddressFamily, getsockname, sockopt};
 
 use crate::connection::{Connection, reject_connection};
 use crate::error::MysqlError;
@@ -23,7 +20,7 @@ use crate::workers::WorkerPool;
 const LISTENER: u64 = u64::MAX;
 const STOP: u64 = u64::MAX - 1;
 const HANDOFF: u64 = u64::MAX - 2;
-/// Maximum number of events per epoll call.
+/// Maximum number of events per wait.
 const EVENTS_MAX: usize = 256;
 /// Interval between checks for timeouts and disconnected clients.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
@@ -51,10 +48,10 @@ impl Reactor {
     ) -> io::Result<Self> {
         listener.set_nonblocking(true)?;
         stop.set_nonblocking(true)?;
-        epoll::add(&shared.epoll, &listener, EventData::new_u64(LISTENER), EventFlags::IN)?;
-        epoll::add(&shared.epoll, &stop, EventData::new_u64(STOP), EventFlags::IN)?;
+        shared.poller.add(&listener, LISTENER, Trigger::Level)?;
+        shared.poller.add(&stop, STOP, Trigger::Level)?;
         if let Some(handoff) = &handoff {
-            epoll::add(&shared.epoll, handoff, EventData::new_u64(HANDOFF), EventFlags::IN)?;
+            shared.poller.add(handoff, HANDOFF, Trigger::Level)?;
         }
         Ok(Self { shared, listener, handoff, stop })
     }
@@ -62,19 +59,18 @@ impl Reactor {
     /// Runs until stopped. The listener and the handoff socket are closed before this returns.
     pub(crate) fn run(mut self) {
         let mut last_sweep = Instant::now();
-        let mut events = Vec::with_capacity(EVENTS_MAX);
+        let mut events = Events::with_capacity(EVENTS_MAX);
         loop {
             let timeout = SWEEP_INTERVAL.saturating_sub(last_sweep.elapsed());
-            let timeout = Timespec::try_from(timeout).expect("the sweep interval fits in a timespec");
-            match epoll::wait(&self.shared.epoll, spare_capacity(&mut events), Some(&timeout)) {
-                Ok(_) | Err(Errno::INTR) => {}
+            let ready = match self.shared.poller.wait(&mut events, Some(timeout)) {
+                Ok(ready) => ready,
                 Err(error) => {
-                    tracing::error!(%error, "epoll_wait failed; the server no longer accepts connections");
+                    tracing::error!(%error, "cannot wait for sockets; the server no longer accepts connections");
                     return;
                 }
-            }
-            for event in events.drain(..) {
-                match event.data.u64() {
+            };
+            for event in ready {
+                match event.token {
                     LISTENER => self.accept(),
                     HANDOFF => self.accept_handed_off(),
                     STOP => {
@@ -114,7 +110,7 @@ impl Reactor {
         while let Some(handoff) = &self.handoff {
             match handoff.next() {
                 Ok(Some(passed)) => self.start_connection(passed.client, Some(passed.pipe)),
-                // The sender has closed the handoff socket. Dropping it removes it from the epoll instance.
+                // The sender has closed the handoff socket. Dropping it removes it from the poller.
                 Ok(None) => self.handoff = None,
                 Err(error) if should_retry_accept(&error) => {}
                 Err(_) => return,
@@ -156,8 +152,8 @@ impl Reactor {
 
 /// Sets a client socket's options. Returns the client's address, or `None` for a Unix socket.
 fn prepare_socket(socket: &TcpStream) -> io::Result<Option<SocketAddr>> {
-    socket.set_nonblocking(false)?;
-    if sockopt::socket_domain(socket)? == rustix::net::AddressFamily::UNIX {
+    node_os::socket::block_only_reads(socket)?;
+    if getsockname(socket)?.address_family() == AddressFamily::UNIX {
         return Ok(None);
     }
     socket.set_nodelay(true)?;

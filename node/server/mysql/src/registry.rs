@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_error_codes::{ER_CLIENT_INTERACTION_TIMEOUT, ER_SERVER_SHUTDOWN};
 use node_locks::{Condvar, Mutex};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use node_os::socket::is_disconnected;
 
 use crate::error::MysqlError;
 use crate::handler::{Handler, Interrupt};
@@ -277,13 +277,6 @@ fn is_read_only(statement: &[u8]) -> bool {
     let is =
         |word: &str| begin.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()));
     is("SELECT") || is("SHOW")
-}
-
-/// Returns whether the peer has closed or lost the connection. Does not block.
-fn is_disconnected(socket: &TcpStream) -> bool {
-    let mut polled = [PollFd::new(socket, PollFlags::RDHUP)];
-    let ready = poll(&mut polled, Some(&Timespec::default()));
-    ready.is_ok() && polled[0].revents().intersects(PollFlags::RDHUP | PollFlags::HUP | PollFlags::ERR)
 }
 
 /// An arithmetic sequence of connection IDs. Servers with the same `step`, and different values of `first`

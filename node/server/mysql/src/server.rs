@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use node_locks::Mutex;
-use rustix::event::epoll::{self, CreateFlags};
+use node_os::poller::Poller;
 
 use crate::handler::Backend;
 use crate::reactor::Reactor;
@@ -51,7 +51,7 @@ impl Server {
             registry: Arc::new(ConnectionRegistry::new(config.connection_ids)),
             config,
             backend,
-            epoll: epoll::create(CreateFlags::CLOEXEC)?,
+            poller: Poller::new()?,
             parked: Mutex::default(),
             workers: WorkerPool::default(),
         });

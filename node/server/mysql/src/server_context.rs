@@ -1,14 +1,12 @@
 //! Server configuration, and the state shared by all server threads.
 
 use std::collections::HashMap;
-use std::os::fd::OwnedFd;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use aws_lc_rs::error::Unspecified;
 use node_locks::Mutex;
-use rustix::event::epoll::{self, EventData, EventFlags};
-use rustix::io::Errno;
+use node_os::poller::{Poller, Trigger};
 
 use crate::connection::Connection;
 use crate::handler::Backend;
@@ -54,7 +52,7 @@ pub(crate) struct ServerContext {
     pub(crate) config: ServerOptions,
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) registry: Arc<ConnectionRegistry>,
-    pub(crate) epoll: OwnedFd,
+    pub(crate) poller: Poller,
     /// Idle connections that hold no thread, by connection id.
     pub(crate) parked: Mutex<HashMap<u32, Box<Connection>>>,
     pub(crate) workers: WorkerPool,
@@ -72,17 +70,10 @@ impl ServerContext {
     pub(crate) fn park(&self, mut connection: Box<Connection>) {
         connection.shrink_buffers();
         let entry = Arc::clone(connection.entry());
-        // Insert before arming epoll: the reactor looks the connection up as soon as an event arrives.
+        // Insert before arming the poller: the reactor looks the connection up as soon as an event arrives.
         self.parked.lock().insert(entry.id, connection);
-        let token = EventData::new_u64(entry.id.into());
-        let once = EventFlags::IN | EventFlags::RDHUP | EventFlags::ONESHOT;
-        let armed = match epoll::modify(&self.epoll, &entry.socket, token, once) {
-            // The socket is not registered with epoll yet, because the connection is idle for the first time.
-            Err(Errno::NOENT) => epoll::add(&self.epoll, &entry.socket, token, once),
-            armed => armed,
-        };
-        if let Err(error) = armed {
-            tracing::warn!(connection = entry.id, %error, "cannot register an idle connection with epoll; closing it");
+        if let Err(error) = self.poller.rearm(&entry.socket, entry.id.into(), Trigger::Once) {
+            tracing::warn!(connection = entry.id, %error, "cannot register an idle connection with the poller; closing it");
             let connection = self.parked.lock().remove(&entry.id);
             drop(connection);
         }

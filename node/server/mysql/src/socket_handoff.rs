@@ -14,10 +14,12 @@ use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
+use node_os::socket::{RECEIVE_DESCRIPTORS, close_on_exec};
 use rustix::cmsg_space;
+use rustix::io::Errno;
 use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
-    SendFlags, recvmsg, sendmsg,
+    RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, recvmsg,
+    sendmsg,
 };
 
 /// The server's end of the Unix socket over which it receives client connections from another process. The
@@ -60,14 +62,16 @@ impl HandoffReceiver {
     pub(crate) fn next(&self) -> io::Result<Option<HandedOffConnection>> {
         let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(2))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
-        let flags = RecvFlags::CMSG_CLOEXEC | RecvFlags::DONTWAIT;
-        let received = recvmsg(&self.0, &mut [IoSliceMut::new(&mut [0])], &mut control, flags)?;
+        let received = recvmsg(&self.0, &mut [IoSliceMut::new(&mut [0])], &mut control, RECEIVE_DESCRIPTORS)?;
         if received.bytes == 0 {
             return Ok(None);
         }
         let mut descriptors = control.drain().filter_map(descriptors).flatten();
         match (descriptors.next(), descriptors.next()) {
-            (Some(client), Some(pipe)) => Ok(Some(HandedOffConnection { client: client.into(), pipe })),
+            (Some(client), Some(pipe)) => Ok(Some(HandedOffConnection {
+                client: close_on_exec(client)?.into(),
+                pipe: close_on_exec(pipe)?,
+            })),
             // The connection is lost; the sender sees EOF on the pipe.
             _ => Err(io::Error::other("out of file descriptors for a handed-off connection")),
         }
@@ -107,8 +111,12 @@ impl HandoffSender {
             "the control buffer is sized for two descriptors"
         );
         // Send one byte per connection: a stream socket carries descriptors only together with data.
-        sendmsg(&self.0, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
-        Ok(ended)
+        match sendmsg(&self.0, &[IoSlice::new(&[0])], &mut control, SendFlags::empty()) {
+            Ok(_) => Ok(ended),
+            // This is how macOS reports that the socket has no room for the descriptors.
+            Err(Errno::MSGSIZE) => Err(io::ErrorKind::WouldBlock.into()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Returns a clone of the socket, for waiting until it is writable.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use node_os::socket::{set_read_timeout, try_send};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use rustls::{ServerConfig, ServerConnection, Stream};
 
 use crate::registry::ConnectionEntry;
@@ -44,10 +44,9 @@ impl Write for Socket {
     fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         let mut deadline = None;
         while !self.stalled {
-            let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-            match sendmsg(&self.entry.socket, parts, &mut SendAncillaryBuffer::default(), flags) {
-                Err(Errno::AGAIN) => {}
-                sent => return Ok(sent?),
+            match try_send(&self.entry.socket, parts) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                sent => return sent,
             }
             let now = Instant::now();
             let left = deadline.get_or_insert(now + self.write_timeout).saturating_duration_since(now);
@@ -117,7 +116,7 @@ impl Transport {
     /// Reads available bytes, waiting up to `timeout` for the first. Returns 0 at EOF.
     pub(crate) fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
         if self.read_timeout != timeout {
-            self.entry.socket.set_read_timeout(Some(timeout))?;
+            set_read_timeout(&self.entry.socket, timeout)?;
             self.read_timeout = timeout;
         }
         let socket = &mut self.socket;

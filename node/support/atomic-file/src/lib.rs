@@ -8,6 +8,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use node_os::file::sync_all;
+
 /// Creates or replaces a file.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     AtomicFile::create(path)?.commit_contents(contents.as_ref())
@@ -20,7 +22,7 @@ pub fn write_private(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> 
 
 /// Makes a directory's entries durable.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
+    sync_all(&File::open(dir)?)
 }
 
 /// The next contents of a file, for writers that stream them. They are discarded unless they are committed.
@@ -58,7 +60,7 @@ impl AtomicFile {
 
     /// Replaces the file with the written contents.
     pub fn commit(mut self) -> io::Result<()> {
-        self.file.sync_all()?;
+        sync_all(&self.file)?;
         fs::rename(&self.temporary_path, &self.path)?;
         self.is_renamed = true;
         // The parent of a bare file name is the empty path.

@@ -31,7 +31,7 @@ impl PayloadFileWriter {
     }
     pub(crate) fn complete(self) -> io::Result<()> {
         self.file.write_all_at(&self.checksum.to_le_bytes(), self.bytes)?;
-        self.file.sync_all()?;
+        node_os::file::sync_all(&self.file)?;
         std::fs::rename(&self.part, self.part.with_extension("rec"))
     }
 }

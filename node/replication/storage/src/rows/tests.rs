@@ -8,6 +8,7 @@ use node_core::wire::{BlockRequest, RowBlock};
 use super::sorted_lookup::SortedLookup;
 use super::*;
 
+#[cfg(target_os = "linux")]
 mod faulty_disk;
 mod purge;
 

@@ -11,7 +11,6 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::{READ_BYTES, ScrubThrottle};
 use crate::accept_log::{Segment, find_damage};
 use crate::damage;
-use crate::disk;
 use crate::inbox::DriverInput;
 use crate::node_context::StorageContext;
 
@@ -28,7 +27,7 @@ async fn read_throttled(
 ) -> io::Result<bool> {
     let open = {
         let path = path.to_owned();
-        move || File::open(path).inspect(disk::evict_page_cache)
+        move || File::open(path).inspect(node_os::file::bypass_page_cache)
     };
     let file = match run_blocking(open).await {
         Ok(file) => Arc::new(file),

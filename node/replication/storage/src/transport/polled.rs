@@ -1,4 +1,4 @@
-//! Connections that the caller polls with its own epoll instance, instead of the async runtime.
+//! Connections that the caller polls with its own poller, instead of the async runtime.
 //!
 //! A polled socket is removed from the runtime, because each arriving frame would otherwise also wake the
 //! runtime's thread. The runtime watches the socket again only while its send buffer is full.
@@ -110,7 +110,7 @@ impl<M: Wire> Receiver<M> {
 
 impl<M: Wire> PolledReceiver<M> {
     /// Reads the socket through `scratch` and returns the complete messages. `is_closing` must be set if
-    /// epoll reported a hang-up or an error, because no further event announces the end of the stream.
+    /// the poller reported a hang-up or an error, because no further event announces the end of the stream.
     pub(crate) fn read(&mut self, scratch: &mut [u8], is_closing: bool) -> (Vec<M>, ReadOutcome) {
         let outcome = self.fill_buffer(scratch, is_closing).unwrap_or_else(|error| {
             ReadOutcome::Ended(Err(TransportError::from_io(error, TransportError::Broken)))

@@ -372,5 +372,5 @@ pub(crate) fn flip_bit(path: &Path, at: u64) {
     let mut byte = [0];
     file.read_exact_at(&mut byte, at).expect("it is that long");
     file.write_all_at(&[byte[0] ^ 4], at).expect("it is there");
-    file.sync_all().expect("a disk");
+    node_os::file::sync_all(&file).expect("a disk");
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use node_core::ids::{Epoch, TxnOutcome};
 use node_core::wire::{InstanceRole, Reply, Request, Vote};
-use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
+use rustix::fs::OFlags;
 
 use crate::harness::{TestClient, at, id, large_txn, match_reply, poll_until, stop, volume};
 
@@ -33,7 +33,7 @@ async fn heartbeats_and_reads_are_answered_while_a_log_write_hangs() {
     // The next segment's file becomes a named pipe, so opening the file blocks until the pipe has a reader.
     let spare = dir.path().join("node-0/log/spare-0000000000000002-new.log");
     let (pipe, saved) = (dir.path().join("pipe"), dir.path().join("saved"));
-    mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a named pipe");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().expect("it starts").success());
     std::fs::rename(&spare, &saved).expect("the node has a spare segment");
     std::fs::hard_link(&pipe, &spare).expect("the same file system");
     writer.send(Request::Propose(large_txn(8, 1 << 20)));

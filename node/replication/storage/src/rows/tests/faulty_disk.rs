@@ -1,7 +1,8 @@
 //! A directory whose file operations can fail, and that records what a power loss would leave of it.
 //!
 //! fjall has no interface for its file system. This module therefore replaces `write`, `fsync` and `fdatasync` of the C
-//! library in the test binary. Calls for files outside a [`FaultyDisk`] go to the kernel unchanged.
+//! library in the test binary. Calls for files outside a [`FaultyDisk`] go to the kernel unchanged. That needs
+//! Linux, because only there can a program make system calls without the C library.
 
 #![allow(unsafe_code)] // Defines functions of the C library; each use has a SAFETY comment.
 

@@ -9,6 +9,7 @@ use super::*;
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::space_reclamation::{Reclaimer, SpaceReclaimInputs};
 
+#[cfg(target_os = "linux")]
 mod file_faults;
 mod trees;
 
