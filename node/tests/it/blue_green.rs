@@ -14,8 +14,8 @@ use mysql::{Conn, OptsBuilder};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, members, name_of, poll,
-    port_of, query_value, retry_on_cpu_steal, rounds, run, signal, sleep,
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, members, name_of, parent_of,
+    poll, port_of, query_value, retry_on_cpu_steal, rounds, run, signal, sleep,
 };
 use crate::replication::{follow, login_of, wait_for_status};
 
@@ -146,11 +146,10 @@ fn victims(cluster: &PlaygroundFixture) -> Vec<(String, String)> {
             serde_json::from_str(&cluster.playground(&["status", "-o", "json", "--cluster", &name])).unwrap();
         let writer = members(&status, "instances").find(|one| one["role"] == "writer").unwrap();
         let storage = &status["storage"][random_below(3) as usize]["pid"];
-        let stat = fs::read_to_string(format!("/proc/{storage}/stat")).unwrap();
-        let supervisor = stat.rsplit_once(") ").unwrap().1.split(' ').nth(1).unwrap();
+        let supervisor = parent_of(&storage.to_string()).unwrap();
         all.push((format!("{side}'s writer"), writer["pid"].to_string()));
         all.push((format!("a storage node of {side}"), storage.to_string()));
-        all.push((format!("{side}'s supervisor"), supervisor.to_owned()));
+        all.push((format!("{side}'s supervisor"), supervisor));
     }
     all
 }
@@ -166,7 +165,7 @@ fn switch_over_with_a_kill(cluster: &PlaygroundFixture, choice: usize) -> String
     let (kill_time, mut has_exited) = (Duration::from_millis(random_below(KILL_DELAY_MS_MAX)), false);
     // A writer that has exited for its rename leaves an ID that another process may get.
     poll(kill_time, || {
-        has_exited = !fs::exists(format!("/proc/{pid}")).unwrap();
+        has_exited = parent_of(&pid).is_none();
         has_exited.then_some(())
     });
     if has_exited {
@@ -281,6 +280,7 @@ fn resolve(cluster: &PlaygroundFixture, name: &str) -> Option<String> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
 fn upgrade_with_a_schema_change_survives_a_restart_and_moves_the_names() {
     const DOMAIN: [&str; 2] = ["--domain", "borealis.test"];
     let cluster = PlaygroundFixture::up(&manifest(1), &DOMAIN);

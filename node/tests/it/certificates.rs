@@ -10,7 +10,7 @@ use crds::node_tls::CertificateAuthorities;
 use mysql::prelude::Queryable;
 
 use crate::harness::{
-    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, poll, query_value, run,
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, command_line, poll, query_value, run,
 };
 
 fn manifest(between_nodes: &'static str) -> TestManifest {
@@ -38,8 +38,8 @@ impl ExternalInstance {
     /// Starts an instance that tries to join the cluster.
     fn start(cluster: &PlaygroundFixture, certificates: Option<&Path>) -> ExternalInstance {
         let process = cluster.status()["instances"][0]["pid"].to_string();
-        let command = std::fs::read_to_string(format!("/proc/{process}/cmdline")).expect("it runs");
-        let mut words = command.split('\0').skip_while(|word| *word != "--storage");
+        let command = command_line(&process);
+        let mut words = command.iter().skip_while(|word| *word != "--storage");
         let storage = words.nth(1).expect("an instance knows the storage nodes");
         let mut node = borealis_node();
         node.args(["instance", "--cluster", "it", "--mode", "single-master", "--name", "it-9"])

@@ -9,8 +9,8 @@ use node_api::client::{ClientError, NodeClient};
 use node_api::{InstanceSettings, SettingsStatus, SettingsUpdate, basic_authorization};
 
 use crate::harness::{
-    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, instance, members, name_of, poll,
-    port_of, query_value, run,
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, command_line, instance, members,
+    name_of, poll, port_of, query_value, run,
 };
 
 const SETTINGS_QUERY: &str = "SELECT CONCAT_WS(' ', @@time_zone, @@gtid_mode)";
@@ -35,13 +35,12 @@ impl Container {
         let credential = |key: &str| status["credentials"][key].as_str().expect("it is text").as_bytes();
         let replace = |name: String| {
             let found = instance(&status, &name);
-            let command =
-                std::fs::read_to_string(format!("/proc/{}/cmdline", found["pid"])).expect("it runs");
-            let words = command.split_terminator('\0').filter(|word| *word != "--socket-handoff");
+            let mut command = command_line(&found["pid"].to_string());
+            command.retain(|word| word != "--socket-handoff");
             cluster.playground(&["kill", &name]);
             Container {
                 name,
-                command: words.map(str::to_owned).collect(),
+                command,
                 http: ([127, 0, 0, 1], port_of(&found["http"])).into(),
                 authorization: basic_authorization(credential("user"), credential("password")),
                 process: None,

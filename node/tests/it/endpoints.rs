@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use mysql::prelude::Queryable;
 
 use crate::harness::{
-    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, instance, poll, port_of, query_value, signal,
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, instance, parent_of, port_of, query_value, signal,
 };
 
 /// Opens a connection that reads the server's greeting and then sends nothing.
@@ -30,14 +30,9 @@ fn wait_until_closed(mut stream: TcpStream) {
 struct SuspendGuard(Vec<String>);
 
 impl SuspendGuard {
-    fn new(pid: u64) -> SuspendGuard {
-        let frozen = SuspendGuard(vec![pid.to_string()]);
+    fn new(pid: String) -> SuspendGuard {
+        let frozen = SuspendGuard(vec![pid]);
         signal("STOP", &frozen.0);
-        let is_stopped = || {
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it is there");
-            status.contains("State:\tT").then_some(())
-        };
-        poll(DEFAULT_TIMEOUT, is_stopped).expect("it stands still");
         frozen
     }
 }
@@ -58,7 +53,9 @@ fn connections_work_and_close_while_the_endpoint_process_is_suspended() {
     let mut connections = [cluster.connect("cluster"), cluster.connect("reader")];
     let idle = open_idle_connection(&cluster, "cluster");
     let mut direct = cluster.connect(&writer);
-    let frozen = SuspendGuard::new(cluster.process_status_value(&writer, "PPid"));
+    let frozen = SuspendGuard::new(
+        parent_of(&instance(&cluster.status(), &writer)["pid"].to_string()).expect("it runs"),
+    );
     for connection in &mut connections {
         assert_eq!(query_value(connection, "SELECT 1"), 1);
     }

@@ -72,6 +72,7 @@ fn blue_green_scenario_finds_a_write_that_is_not_retried() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs util-linux")]
 fn untestable_commands_end_with_a_message() {
     for (timeout, script, expected, message) in [
         ("1", "setsid sleep 600 & sleep 600", 2, "was still running after"),

@@ -1,6 +1,8 @@
 //! The test harness. Each test gets its own cluster on free ports in a temporary directory, which is always
 //! stopped at the end.
 
+mod processes;
+
 use std::cell::RefCell;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -15,6 +17,8 @@ use mysql::{Conn, OptsBuilder};
 use node_archive::{Archive, RestorePoint};
 use serde_json::Value;
 use tempfile::TempDir;
+
+pub(crate) use self::processes::{command_line, parent_of, processes_in, signal};
 
 /// How long to wait for a condition, unless a test specifies otherwise.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -378,7 +382,7 @@ impl PlaygroundFixture {
         self.data().join("storage").join(name)
     }
 
-    /// Returns a value from an instance's `/proc/PID/status`, such as `VmRSS` (in KiB) or `Threads`.
+    /// Returns a value from an instance's `/proc/PID/status`, such as `VmRSS` (in KiB) or `Threads`. Needs Linux.
     pub(crate) fn process_status_value(&self, instance_name: &str, name: &str) -> u64 {
         let pid = instance(&self.status(), instance_name)["pid"].clone();
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
@@ -480,31 +484,6 @@ pub(crate) fn playground(data: &Path, arguments: &[&str]) -> Output {
         .expect("the binary starts")
 }
 
-/// Returns the IDs of the processes that have this working directory.
-pub(crate) fn processes_in(dir: &Path) -> Vec<String> {
-    let all = std::fs::read_dir("/proc").expect("Linux has it").flatten();
-    let inside =
-        all.filter(|process| std::fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd == dir));
-    inside.map(|process| process.file_name().to_string_lossy().into_owned()).collect()
-}
-
-pub(crate) fn signal(name: &str, pids: &[String]) {
-    if !pids.is_empty() {
-        let mut kill = Command::new("kill");
-        kill.arg(format!("-{name}")).args(pids).stderr(std::process::Stdio::null());
-        kill.status().expect("kill starts");
-    }
-    // The signal is asynchronous, so on a busy host a process could still serve the test's next request.
-    for pid in pids.iter().filter(|_| name == "STOP") {
-        let has_stopped = |thread: std::fs::DirEntry| {
-            let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-            stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['T', 'Z', 'X']))
-        };
-        let threads = || std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-        poll(DEFAULT_TIMEOUT, || threads().all(has_stopped).then_some(())).expect("the process stops");
-    }
-}
-
 /// Returns the instances or storage nodes listed in a status.
 pub(crate) fn members<'a>(state: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
     state[kind].as_array().into_iter().flatten()
@@ -585,8 +564,11 @@ pub(crate) fn query_value(connection: &mut Conn, query: &str) -> i64 {
     found.unwrap_or_else(|error| panic!("{query}: {error}")).unwrap_or_else(|| panic!("{query}: no row"))
 }
 
-/// Returns the CPU steal time and the total CPU time since boot.
+/// Returns the CPU steal time and the total CPU time since boot. Only Linux counts the former.
 fn cpu_steal_and_total() -> (u64, u64) {
+    if !cfg!(target_os = "linux") {
+        return (0, 0);
+    }
     let all = std::fs::read_to_string("/proc/stat").expect("Linux counts it");
     let times: Vec<u64> =
         all.lines().next().into_iter().flat_map(str::split_whitespace).flat_map(str::parse).collect();

@@ -10,7 +10,7 @@ use node_api::basic_authorization;
 
 use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, instance, members,
-    playground, poll, query_value, run, sleep,
+    parent_of, playground, poll, query_value, run, sleep,
 };
 
 /// Returns how often the threads of these processes have gone to sleep.
@@ -28,6 +28,7 @@ fn voluntary_context_switches(pids: &[String]) -> u64 {
 
 /// Most of an idle cluster's CPU time is the cost of waking its threads. Heartbeats need about 120 wake-ups a second.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn idle_cluster_wakes_rarely() {
     let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     let (pids, mut rates) = (cluster.pids(), Vec::new());
@@ -55,7 +56,7 @@ fn up_status_and_down(manifest: &TestManifest, writers: usize) {
     assert_eq!(pids.len(), 9);
     cluster.playground(&["down"]);
     for pid in pids {
-        assert!(!std::path::Path::new("/proc").join(&pid).exists(), "process {pid} outlived `down`");
+        assert!(parent_of(&pid).is_none(), "process {pid} outlived `down`");
     }
 }
 
@@ -70,6 +71,7 @@ fn up_status_and_down_work_in_multi_master_mode() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
 fn endpoints_under_a_domain_have_distinct_addresses_and_one_port() {
     let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &["--domain", "a.test"]);
     let state = cluster.status();
@@ -86,6 +88,7 @@ fn endpoints_under_a_domain_have_distinct_addresses_and_one_port() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
 fn default_cluster_starts_without_manifest_on_the_given_address() {
     let cluster = PlaygroundFixture::up_default(&["--bind", "0.0.0.0"]);
     for (endpoint, query) in [

@@ -2,6 +2,8 @@
 
 mod image_contract;
 mod isolation;
+#[cfg(target_os = "linux")]
+mod without_prctl;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -22,6 +24,7 @@ const INIT_SQL: &str = "CREATE TABLE t (n INT PRIMARY KEY); INSERT INTO t VALUES
 const COUNT_ROWS: &str = "SELECT COUNT(*) FROM t";
 /// Leaves a daemon that only its ancestry identifies.
 const START_DAEMON: &str = "(env -i setsid sleep 600 </dev/null >/dev/null 2>&1 &)";
+const FREEZE_NODES: &str = r#""$NODE" playground pause shop-1 shop-storage-0 >/dev/null || exit"#;
 
 /// The working directory of a test's runs. Their data is in its subdirectory `data`.
 struct RunFixture {
@@ -46,7 +49,11 @@ impl RunFixture {
     fn command(&self, program: impl AsRef<Path>) -> Command {
         // The tests may have inherited ignored signals.
         let mut command = Command::new("env");
-        command.arg("--default-signal").arg(program.as_ref()).current_dir(&self.dir).process_group(0);
+        command
+            .args(cfg!(target_os = "linux").then_some("--default-signal"))
+            .arg(program.as_ref())
+            .current_dir(&self.dir)
+            .process_group(0);
         command.env("NODE", borealis_node().get_program());
         command
     }
@@ -78,6 +85,17 @@ impl RunFixture {
 
     fn wait_for_processes_to_end(&self) {
         poll(DEFAULT_TIMEOUT, || processes_in(self.dir.path()).is_empty().then_some(())).expect("they end");
+    }
+
+    /// Leaves no process to clean up. The program and the cluster must end all the same.
+    fn kill_run_and_reaper_at_once(&self) {
+        let mut killed = self.start(&[], FREEZE_NODES);
+        let both = [killed.child.id().to_string(), killed.variable("REAPER")];
+        let _input = killed.child.stdin.take();
+        signal("STOP", &both);
+        signal("KILL", &both);
+        killed.child.wait().expect("it has started");
+        self.wait_for_processes_to_end();
     }
 
     fn assert_clean(&self) {
@@ -261,9 +279,13 @@ fn signal_interrupts_the_init_scripts() {
 
 #[test]
 fn nothing_remains_after_sigkill() {
+    kill_runs_that_have_frozen_nodes(START_DAEMON);
+}
+
+fn kill_runs_that_have_frozen_nodes(start_daemon: &str) {
     let fixture = RunFixture::new(1);
     for target in ["$RUN", "-$RUN", "$REAPER"] {
-        let mut running = fixture.start(&[], START_DAEMON);
+        let mut running = fixture.start(&[], &format!("{FREEZE_NODES}; {start_daemon}"));
         let mut kill = Command::new("sh");
         kill.env("RUN", running.child.id().to_string()).env("REAPER", running.variable("REAPER"));
         assert!(kill.args(["-c", &format!("kill -KILL {target}")]).status().expect("it starts").success());
@@ -276,12 +298,7 @@ fn nothing_remains_after_sigkill() {
 #[test]
 fn later_run_deletes_only_the_data_of_dead_runs() {
     let fixture = RunFixture::new(2);
-    let mut killed = fixture.start(&[], "true");
-    let both = [killed.child.id().to_string(), killed.variable("REAPER")];
-    signal("STOP", &both);
-    signal("KILL", &both);
-    killed.child.wait().expect("it has started");
-    fixture.wait_for_processes_to_end();
+    fixture.kill_run_and_reaper_at_once();
     let abandoned = fixture.data_dirs().pop().expect("no process could delete it");
     let foreign = fixture.dir.path().join("data/borealis-run-notes");
     fs::create_dir(&foreign).expect("a new directory");
@@ -306,6 +323,7 @@ fn parallel_runs_have_separate_clusters() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs util-linux")]
 fn program_reads_from_the_terminal_and_survives_ctrl_c() {
     if !are_installed(&["script"]) {
         return;

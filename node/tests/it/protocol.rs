@@ -111,6 +111,7 @@ fn statements_per_second(connection: &mut Conn) -> f64 {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn idle_connections_use_no_threads_and_little_memory() {
     const IDLE: usize = 2_000;
     const THREADS_MAX: u64 = 64;

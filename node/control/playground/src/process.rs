@@ -4,24 +4,23 @@
 //! which then shuts the children down gracefully. And Linux divides a busy CPU between sessions, so each
 //! child gets a share like a pod on Kubernetes, whereas one share for the whole cluster would starve it.
 //!
-//! If the supervisor is killed, the kernel kills its children, so no orphan keeps ports or disks in use.
+//! If the supervisor is killed, its children are killed too, so no orphan keeps ports or disks in use.
 
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use node_mysql::HandoffReceiver;
-use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_process_death_signal, setsid};
+pub(crate) use node_os::host::current_binary;
+use node_os::tied_child;
+use rustix::process::{Pid, Signal, kill_process, setsid};
 
 /// Spawns a child process that writes its output to `log`. If an endpoint routes to the child, the child's
 /// standard input is the channel over which the endpoint passes it client sockets.
 ///
-/// Must be called on a thread that outlives the child, such as the supervisor's main thread: the kernel kills
-/// the child when the *thread* that spawned it exits.
+/// Must be called on a thread that outlives the child, such as the supervisor's main thread.
 pub(crate) fn spawn(
     mut command: Command,
     handoff_receiver: Option<HandoffReceiver>,
@@ -41,24 +40,7 @@ pub(crate) fn spawn_in_session(mut command: Command, log: File) -> io::Result<Ch
     // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls setsid, and builds an
     // error from an errno, which does not allocate.
     unsafe { command.pre_exec(|| Ok(setsid().map(drop)?)) };
-    spawn_tied(&mut command)
-}
-
-/// Spawns a program that the kernel kills when the calling thread exits.
-#[allow(unsafe_code)] // There is no safe API for running code between fork and exec.
-pub(crate) fn spawn_tied(command: &mut Command) -> io::Result<Child> {
-    let parent = getpid();
-    // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls prctl and getppid, and
-    // builds an error from an errno, which does not allocate.
-    unsafe { command.pre_exec(move || set_parent_death_signal(parent)) };
-    command.spawn()
-}
-
-/// Makes the kernel kill this process when its parent exits.
-fn set_parent_death_signal(parent: Pid) -> io::Result<()> {
-    set_parent_process_death_signal(Some(Signal::KILL))?;
-    // The parent may have died before the parent death signal was set.
-    if getppid() == Some(parent) { Ok(()) } else { Err(Errno::SRCH.into()) }
+    tied_child::spawn(&mut command)
 }
 
 /// Starts a new session, so that this process survives the terminal that started it.
@@ -71,10 +53,4 @@ pub(crate) fn detach_from_terminal() {
 /// this [`Child`] reaps the process.
 pub(crate) fn send_signal(child: &mut Child, signal: Signal) -> bool {
     matches!(child.try_wait(), Ok(None)) && kill_process(Pid::from_child(child), signal).is_ok()
-}
-
-/// Returns a path to the running binary that works even after a newer build has replaced the file.
-pub(crate) fn current_binary() -> io::Result<PathBuf> {
-    let path = std::env::current_exe()?;
-    Ok(if path.exists() { path } else { PathBuf::from("/proc/self/exe") })
 }

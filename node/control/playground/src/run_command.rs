@@ -8,7 +8,7 @@
 //! group of `run`, so it shares the terminal. The reaper has its own group, so it outlives a SIGKILL of that group.
 //!
 //! Invariant: no process or file outlives both of them. The reaper cleans up when the program ends or the pipe closes,
-//! and `run` cleans up after a reaper that was killed. If both are killed, the kernel ends the cluster and the program,
+//! and `run` cleans up after a reaper that was killed. If both are killed, the cluster and the program end with them,
 //! and the next `run` deletes the data.
 
 mod args;
@@ -93,7 +93,7 @@ pub(crate) fn run(
     }
     let processes = Processes::new()?;
     let mut reaper = Command::new(process::current_binary()?);
-    reaper.arg0("borealis-node").args(std::env::args_os().skip(1));
+    processes.mark(reaper.arg0("borealis-node").args(std::env::args_os().skip(1)));
     let status = signals::spawn_and_relay(reaper)?.wait()?;
     drop(processes);
     directories.remove_abandoned();
@@ -182,7 +182,7 @@ fn run_on_new_cluster(
     let command_for = |program: &OsString, endpoints: Endpoints| {
         let mut command = Command::new(program);
         endpoints.set_environment(&mut command, 0, false);
-        command.env(DATA_DIR_VARIABLE, cluster.layout.root());
+        launcher.processes.mark(command.env(DATA_DIR_VARIABLE, cluster.layout.root()));
         command
     };
     let options = &launcher.fixture.options;

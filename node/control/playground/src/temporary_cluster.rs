@@ -125,7 +125,7 @@ impl<'a> ClusterLauncher<'a> {
         if self.has_socket && SocketAddr::from_pathname(&own_socket).is_ok() {
             up.arg("--socket").arg(own_socket);
         }
-        let mut child = self.processes.start_cluster(|| process::spawn(up, None, log))?;
+        let mut child = self.processes.start_cluster(up, log)?;
         let directory =
             ClusterDirectory { processes: self.processes, supervisor: child.id(), layout, socket, _dir: dir };
         let status = self.wait_until_ready(&mut child, &directory.layout)?;

@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crds::cluster::ClusterMode;
+use node_os::processes::ProcessTable;
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio::sync::watch;
 
@@ -94,10 +95,7 @@ impl ClientSocket {
 
 /// Returns whether a process is this one or one of its descendants.
 fn is_own_process(pid: i32) -> bool {
-    let parent = |pid: &u32| {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
-    };
+    let parent = |pid: &u32| ProcessTable::read_one(*pid).ok()?.parent_of(*pid);
     let ancestors = std::iter::successors(u32::try_from(pid).ok(), parent);
     ancestors.take(ANCESTORS_MAX).any(|ancestor| ancestor == std::process::id())
 }

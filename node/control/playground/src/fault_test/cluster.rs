@@ -182,7 +182,7 @@ impl<'a> TemporaryCluster<'a> {
         up.args(["playground", "up", "--data-dir"]).arg(deployment.green.root()).args(&new.up_arguments);
         new.clone_blue().map_err(TestError::platform)?;
         let log = File::create(deployment.green.log_file("playground"))?;
-        let supervisor = processes.start_cluster(|| process::spawn(up, None, log))?.id();
+        let supervisor = processes.start_cluster(up, log)?.id();
         Ok(GreenCluster { processes, supervisor, deployment })
     }
 
@@ -206,7 +206,7 @@ impl Cluster for TemporaryCluster<'_> {
         node_app_test::connect(&address(port), TlsPolicy::Required, &login.user, &login.password)
     }
     fn spawn(&self, mut command: Command, output: File) -> io::Result<Child> {
-        command.env(DATA_DIR_VARIABLE, self.directory.layout.root());
+        self.directory.processes.mark(command.env(DATA_DIR_VARIABLE, self.directory.layout.root()));
         process::spawn_in_session(command, output)
     }
     fn end_daemons(&self) {

@@ -20,8 +20,8 @@ pub(crate) struct RunArgs {
     /// The same as --reader stale.
     #[arg(long, conflicts_with = "reader")]
     pub(super) stale_reader: bool,
-    /// Directory in which to keep the cluster's data while the program runs. Default: /dev/shm, or $TMPDIR or /tmp if
-    /// /dev/shm has too little space.
+    /// Directory in which to keep the cluster's data while the program runs. Default: /dev/shm, or $TMPDIR or /tmp on
+    /// macOS or if /dev/shm has too little space.
     #[arg(long, value_name = "DIR")]
     pub(super) temp_dir: Option<PathBuf>,
     /// The program and its arguments.

@@ -8,20 +8,20 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use node_os::host::MEMORY_DIR;
 use rustix::fs::{Access, access, statvfs};
 use rustix::process::geteuid;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::commands::print_notice;
 
-const SHARED_MEMORY: &str = "/dev/shm";
 const PREFIX: &str = "borealis-run-";
 const LOCK_FILE: &str = "run.lock";
 /// A storage node preallocates 16 MiB of log, and rejects writes once up to 64 MiB are left. The rest is for data.
 const FREE_MIB_PER_STORAGE_NODE: u64 = 256;
 
 pub(super) struct RunDirectories {
-    /// `None` if the user has chosen the directory.
+    /// `None` if the user has chosen the directory, or the host keeps none in memory.
     in_memory: Option<PathBuf>,
     fallback: PathBuf,
 }
@@ -30,7 +30,7 @@ impl RunDirectories {
     pub(super) fn new(requested: Option<&Path>) -> Self {
         match requested {
             Some(path) => Self { in_memory: None, fallback: path.to_owned() },
-            None => Self { in_memory: Some(SHARED_MEMORY.into()), fallback: std::env::temp_dir() },
+            None => Self { in_memory: MEMORY_DIR.map(PathBuf::from), fallback: std::env::temp_dir() },
         }
     }
 

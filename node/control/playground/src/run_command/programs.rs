@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use node_app_test::{Interruption, TestError};
 use node_locks::Mutex;
+use node_os::processes::{self, ProcessTable};
+use node_os::tied_child;
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, setpgid, wait};
 
 use super::RunError;
 use super::signals::{self, PIPE_VARIABLE, RelayedSignal};
-use crate::process;
 
 /// While it exists, this process is outside the process group of `run`.
 pub(super) struct ProgramRunner {
@@ -42,8 +43,10 @@ impl ProgramRunner {
             state.last_signal = Some(signal);
             interruption.set();
             if let Some(program) = state.program.filter(|_| !is_from_keyboard) {
+                let family = if signal == Signal::KILL { descendants_of(program) } else { Vec::new() };
                 // The program may have just exited.
                 _ = kill_process(program, signal);
+                family.into_iter().for_each(|id| _ = processes::kill(id));
             }
         };
         std::thread::Builder::new().name("signals".into()).spawn(move || {
@@ -82,7 +85,7 @@ impl ProgramRunner {
         if state.last_signal.is_some() {
             return Err(TestError::Interrupted.into());
         }
-        let child = process::spawn_tied(command)
+        let child = tied_child::spawn(command)
             .map_err(|source| RunError::Spawn { program: command.get_program().to_owned(), source })?;
         Ok(*state.program.insert(Pid::from_child(&child)))
     }
@@ -96,4 +99,10 @@ impl Drop for ProgramRunner {
             _ = setpgid(None, self.group);
         }
     }
+}
+
+/// Where orphans cannot be adopted, the descendants of a program are easier to find while it runs.
+fn descendants_of(program: Pid) -> Vec<u32> {
+    let program = program.as_raw_nonzero().get().cast_unsigned();
+    ProcessTable::read().map_or_default(|table| table.with_descendants(&table.children_of(program)))
 }

@@ -32,7 +32,7 @@ pub(super) fn spawn_and_relay(mut reaper: Command) -> io::Result<Child> {
     PIPE.set(writer).expect("a process starts one reaper");
     for signal in [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGTERM] {
         // SAFETY: all zeros are a valid `sigaction` with an empty mask. The handler is async-signal-safe: it reads an
-        // atomic, and makes a system call that does not change `errno`.
+        // atomic, makes system calls, and restores `errno`.
         unsafe {
             let mut action: libc::sigaction = zeroed();
             libc::sigaction(signal, null(), &mut action);
@@ -48,11 +48,14 @@ pub(super) fn spawn_and_relay(mut reaper: Command) -> io::Result<Child> {
 }
 
 extern "C" fn relay(signal: c_int, info: &libc::siginfo_t, _context: *mut c_void) {
-    let is_from_keyboard = info.si_code == libc::SI_KERNEL && signal != libc::SIGHUP;
+    let interrupted_errno = errno::errno();
+    let is_from_keyboard =
+        matches!(signal, libc::SIGINT | libc::SIGQUIT) && node_os::terminal::is_sender_of(info);
     if let Some(pipe) = PIPE.get() {
         // The write fails only if the reaper has exited.
         _ = rustix::io::write(pipe, &[signal as u8 | if is_from_keyboard { FROM_KEYBOARD } else { 0 }]);
     }
+    errno::set_errno(interrupted_errno);
 }
 
 /// Returns the pipe if this process is a reaper. Call this only once.

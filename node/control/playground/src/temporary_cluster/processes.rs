@@ -1,85 +1,97 @@
 //! Ends the processes that a temporary cluster and its programs have started, including daemons.
+//!
+//! Where it can, this process adopts its orphaned descendants. Elsewhere it finds them by a variable in their
+//! environment, and misses a daemon that has cleared or hides that.
 
 use std::collections::BTreeSet;
-use std::os::unix::ffi::OsStrExt;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
 use std::path::Path;
-use std::process::Child;
-use std::{fs, io};
+use std::process::{Child, Command};
 
 use node_locks::Mutex;
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
+use node_os::file::TEMPORARY_DATA_VARIABLE;
+use node_os::processes::{ProcessTable, adopt_orphans, with_variable};
+use node_os::tied_child::watchdog_id;
 
 use super::DATA_DIR_VARIABLE;
+use crate::process;
 
 pub(crate) struct Processes {
     /// The children that a shell had started before it executed this program.
     inherited: BTreeSet<u32>,
     /// The supervisor of each running cluster.
     supervisors: Mutex<BTreeSet<u32>>,
+    /// The name of the variable that marks descendants, unless this process adopts them.
+    marker: Option<String>,
 }
 
 impl Processes {
     pub(crate) fn new() -> io::Result<Self> {
-        // Orphaned descendants become children of this process.
-        set_child_subreaper(Some(getpid()))?;
-        Ok(Self { inherited: children_of(std::process::id()), supervisors: Mutex::default() })
+        let marker =
+            (!adopt_orphans()).then(|| format!("BOREALIS_RUN_{:016X}", node_locks::runtime::random_u64()));
+        let inherited = ProcessTable::read()?.children_of(std::process::id());
+        Ok(Self { inherited, supervisors: Mutex::default(), marker })
     }
 
-    pub(crate) fn start_cluster(&self, spawn: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
+    /// Makes the descendants of a command recognizable. Call this for every command.
+    pub(crate) fn mark(&self, command: &mut Command) {
+        command.envs(self.marker.iter().map(|name| (name, "1")));
+    }
+
+    /// Spawns the supervisor of a temporary cluster.
+    pub(crate) fn start_cluster(&self, mut up: Command, log: File) -> io::Result<Child> {
+        self.mark(up.env(TEMPORARY_DATA_VARIABLE, "1"));
         let mut supervisors = self.supervisors.lock();
-        spawn().inspect(|child| _ = supervisors.insert(child.id()))
+        process::spawn(up, None, log).inspect(|child| _ = supervisors.insert(child.id()))
     }
 
     /// Kills and reaps what the programs of one cluster have left. While other clusters run, it recognizes those
     /// processes by the cluster's directory in their environment, and leaves any other one to the last cluster.
     pub(crate) fn end_programs(&self, supervisor: u32, dir: &Path) {
         let supervisors = self.supervisors.lock();
-        let variable = [DATA_DIR_VARIABLE.as_bytes(), b"=", dir.as_os_str().as_bytes()].concat();
-        let is_own = |id: &u32| {
-            supervisors.iter().all(|other| *other == supervisor)
-                || fs::read(format!("/proc/{id}/environ"))
-                    .is_ok_and(|all| all.split(|byte| *byte == 0).any(|one| one == variable))
-        };
-        let leftovers = || {
-            let started = children_of(std::process::id()).into_iter();
-            started.filter(|id| !self.inherited.contains(id) && !supervisors.contains(id) && is_own(id))
-        };
-        while kill_and_reap(leftovers()) {}
+        let variable = OsString::from_iter([DATA_DIR_VARIABLE.as_ref(), "=".as_ref(), dir.as_os_str()]);
+        kill_repeatedly(|table| {
+            let programs = &self.started(table)? - &BTreeSet::from_iter(table.with_descendants(&supervisors));
+            match supervisors.iter().all(|other| *other == supervisor) {
+                true => Ok(programs),
+                false => with_variable(&programs, &variable),
+            }
+        });
     }
 
     pub(crate) fn end_cluster(&self, supervisor: u32, dir: &Path) {
-        let own = |id: &u32| children_of(std::process::id()).contains(id);
-        let nodes = children_of(supervisor);
         // A supervisor that has failed to start is already reaped.
-        kill_and_reap([supervisor].into_iter().filter(own));
-        kill_and_reap((&nodes & &children_of(std::process::id())).into_iter());
+        if let Ok(table) = ProcessTable::read()
+            && table.parent_of(supervisor) == Some(std::process::id())
+        {
+            table.kill_and_wait(&[supervisor].into());
+        }
         self.end_programs(supervisor, dir);
         self.supervisors.lock().remove(&supervisor);
+    }
+
+    /// Returns the processes that this one has started, adopted or marked.
+    fn started(&self, table: &ProcessTable) -> io::Result<BTreeSet<u32>> {
+        let mut started = &table.children_of(std::process::id()) - &self.inherited;
+        if let Some(name) = &self.marker {
+            started.extend(with_variable(&table.ids(), format!("{name}=1").as_ref())?);
+        }
+        Ok(&started - &BTreeSet::from_iter(watchdog_id()))
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        while kill_and_reap((&children_of(std::process::id()) - &self.inherited).into_iter()) {}
+        kill_repeatedly(|table| self.started(table));
     }
 }
 
-/// Returns whether there was any process.
-fn kill_and_reap(children: impl Iterator<Item = u32>) -> bool {
-    let pids = children.filter_map(|id| Pid::from_raw(id.try_into().ok()?));
-    let killed: Vec<Pid> = pids.filter(|pid| kill_process(*pid, Signal::KILL).is_ok()).collect();
-    // After a failure, the next round finds the process again.
-    killed.iter().for_each(|pid| _ = waitpid(Some(*pid), WaitOptions::empty()));
-    !killed.is_empty()
-}
-
-fn children_of(process: u32) -> BTreeSet<u32> {
-    let as_child = |entry: fs::DirEntry| {
-        let id = entry.file_name().to_str()?.parse().ok()?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        let parent: u32 =
-            String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()?;
-        (parent == process).then_some(id)
-    };
-    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(as_child).collect()
+/// Kills the selected processes and their descendants until none is left, because they may start more meanwhile.
+fn kill_repeatedly(select: impl Fn(&ProcessTable) -> io::Result<BTreeSet<u32>>) {
+    // The table was readable in `Processes::new`.
+    while let Ok(table) = ProcessTable::read()
+        && select(&table).is_ok_and(|selected| table.kill_and_wait(&selected))
+    {}
 }
