@@ -1,6 +1,7 @@
 //! Tests the drop-in replacement for the MySQL container image, started as its container would start it.
 
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 use mysql::Conn;
 use tempfile::TempDir;
 
-use crate::harness::{ClusterPermit, borealis_node, poll, query_value, run, server_on, signal};
+use crate::harness::{ClusterPermit, borealis_node, playground, poll, query_value, run, server_on, signal};
 
 /// How long `docker stop` waits.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -69,7 +70,7 @@ fn command(dir: &Path, environment: &[(&str, &str)], options: &[&str]) -> std::p
     command.args(["container", "--port", "0", "--console", "0", "--bind", "127.0.0.1", "--option-files"]);
     command.arg(dir.join("conf.d")).arg("--scripts").arg(dir.join("scripts"));
     command.arg("--data-dir").arg(dir.join("data")).args(options);
-    command.envs(environment.iter().copied()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.env("TMPDIR", dir).envs(environment.iter().copied()).stdout(Stdio::null()).stderr(Stdio::piped());
     command
 }
 
@@ -166,7 +167,20 @@ fn engine_version_and_binary_log_apply_to_init_scripts() {
     let socket = dir.path().join("data/mysql.sock").display().to_string();
     let login = mysql::OptsBuilder::new().socket(Some(socket)).user(Some("root"));
     assert_eq!(query_value(&mut Conn::new(login).expect("a socket is secure"), "SELECT a FROM d.t"), 2);
+    assert!(playground(&dir.path().join("data"), &["status"]).status.success());
+    assert_has_no_socket(&dir.path().join("data"));
     container.stop();
+}
+
+/// A folder that a Mac shares with a container cannot delete sockets.
+fn assert_has_no_socket(dir: &Path) {
+    for entry in std::fs::read_dir(dir).expect("a directory").flatten() {
+        let kind = entry.file_type().expect("a file");
+        assert!(!kind.is_socket(), "{:?}", entry.path());
+        if kind.is_dir() {
+            assert_has_no_socket(&entry.path());
+        }
+    }
 }
 
 #[test]

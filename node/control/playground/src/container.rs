@@ -42,6 +42,7 @@ use crate::data_dir::{DataDir, DataDirError, MYSQL_SOCKET, PlaygroundMetadata};
 use crate::manifest;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::process;
+use crate::socket_dir::SocketDir;
 use crate::startup::ReservedCluster;
 
 /// Internal account used by the console and by initialization.
@@ -199,7 +200,7 @@ pub fn run(
     start(&Configuration { args, command_line, options, layout, bind, port, sockets }, check, &environment)
 }
 
-/// Returns the paths of the Unix socket. The later ones also work on a read-only root file system, and with a
+/// Returns the paths of the Unix socket. The last one also works on a read-only root file system, and with a
 /// data directory whose path is too long for a socket.
 fn socket_paths(args: &ContainerArgs, options: &ServerOptions, layout: &DataDir) -> Vec<PathBuf> {
     // As in MySQL, a relative path is relative to the data directory.
@@ -283,6 +284,7 @@ fn start(
     if unfinished.exists() {
         tracing::warn!("the previous initialization did not finish; initializing from scratch");
         let dir_lock = layout.create_and_lock()?;
+        SocketDir::remove_stale(layout);
         layout.remove(dir_lock)?;
         std::fs::remove_file(&unfinished).map_err(DataDirError::io("remove", &unfinished))?;
     }
@@ -306,11 +308,17 @@ fn start(
         other => other,
     })?;
     health_check::mark_starting(args, layout);
+    // Without a writable temporary directory, the sockets stay in the data directory.
+    let socket_dir = SocketDir::create(layout).ok();
+    let mut sockets = sockets.clone();
+    if let Some(dir) = &socket_dir {
+        sockets.insert(sockets.len() - 1, dir.path().join(MYSQL_SOCKET));
+    }
     if first.is_some() {
         node_atomic_file::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }
     let ready = reserved.prepare(up, layout.clone(), INTERNAL_USER)?.with_grace_period(SHUTDOWN_GRACE_PERIOD);
-    let socket = ClientSocket::start(sockets, mode, ready.routes());
+    let socket = ClientSocket::start(&sockets, mode, ready.routes());
     let initializer = ContainerInitializer {
         layout: layout.clone(),
         socket: socket.map_err(system_error("create the Unix socket"))?,
@@ -413,7 +421,10 @@ fn reexec_as_user(user: u32, data: &Path, sockets: &[PathBuf]) -> ContainerError
         let _ = datadir::prepare_socket_dir(socket, user);
     }
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let program = process::current_binary().unwrap_or_else(|_| "/proc/self/exe".into());
+    let program = match process::current_binary() {
+        Ok(program) => program,
+        Err(source) => return ContainerError::Command { program: "borealis-node".to_owned(), source },
+    };
     let source = Command::new(&program).args(arguments).uid(user).gid(user).exec();
     ContainerError::Command { program: program.display().to_string(), source }
 }

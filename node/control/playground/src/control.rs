@@ -1,14 +1,13 @@
 //! The control protocol of a running playground: one JSON line per request and response, over a Unix socket
-//! in the data directory.
+//! in the data directory or in its [`socket_dir`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use node_os::socket::with_short_path;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
@@ -17,10 +16,9 @@ use tokio::sync::oneshot;
 use crate::custom_endpoints::CustomEndpointSpec;
 use crate::data_dir::command_hint;
 use crate::fault_proxy::PartitionKind;
+use crate::socket_dir;
 use crate::status::StatusReport;
 
-/// Longest Unix socket path that all systems accept, in bytes.
-const SOCKET_PATH_MAX: usize = 100;
 /// Maximum size of a control request.
 const REQUEST_BYTES_MAX: u64 = 256 << 10;
 /// Timeout for a snapshot or a restore. Both operations read all rows once.
@@ -190,21 +188,12 @@ pub enum ControlError {
     InvalidResponse { source: serde_json::Error },
 }
 
-/// Calls `open` with a path to the socket that is short enough for a socket address, however deep its directory is.
-fn with_short_socket_path<T>(socket: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-    match (socket.parent(), socket.file_name()) {
-        (Some(dir), Some(name)) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
-            let dir = File::open(dir)?;
-            open(&Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string()).join(name))
-        }
-        _ => open(socket),
-    }
-}
-
 /// Listens for control requests. The caller holds the directory's lock, so an existing socket is stale.
 pub(crate) fn listen(socket: &Path) -> io::Result<UnixListener> {
-    let _ = std::fs::remove_file(socket);
-    with_short_socket_path(socket, |path| UnixListener::bind(path))
+    let socket = socket_dir::resolve(socket);
+    socket.parent().map(std::fs::create_dir_all).transpose()?;
+    let _ = std::fs::remove_file(&socket);
+    with_short_path(&socket, |path| UnixListener::bind(path))
 }
 
 /// Sends a control request and waits for the response.
@@ -214,13 +203,12 @@ pub(crate) fn send_request(
     timeout: Duration,
 ) -> Result<ControlResponse, ControlError> {
     let path = || socket.to_path_buf();
-    let mut stream = with_short_socket_path(socket, |path| UnixStream::connect(path)).map_err(|error| {
-        match error.kind() {
-            io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
-                ControlError::NotRunning { path: path() }
-            }
-            _ => ControlError::NoResponse { path: path(), source: error },
+    let connected = with_short_path(&socket_dir::resolve(socket), |path| UnixStream::connect(path));
+    let mut stream = connected.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
+            ControlError::NotRunning { path: path() }
         }
+        _ => ControlError::NoResponse { path: path(), source: error },
     })?;
     let broken = |source| ControlError::NoResponse { path: path(), source };
     stream.set_read_timeout(Some(timeout)).map_err(broken)?;

@@ -3,8 +3,8 @@
 //! ```text
 //! DATA_DIR/playground.json    the cluster's spec and the ports of the last run (written by the supervisor)
 //! DATA_DIR/lock               locked by the supervisor while it runs
-//! DATA_DIR/control.sock       the supervisor's control socket
-//! DATA_DIR/mysql.sock         a container's socket for MySQL clients
+//! DATA_DIR/control.sock       the supervisor's control socket, except in a container
+//! DATA_DIR/mysql.sock         a link to a container's socket for MySQL clients
 //! DATA_DIR/password           the database administrator's password, readable only by the owner
 //! DATA_DIR/setup.json         the users' passwords and the pending init SQL, readable only by the owner
 //! DATA_DIR/tls/               TLS certificates; clients trust ca.crt
@@ -19,6 +19,7 @@
 //! DATA_DIR/archive/           the change log for point-in-time recovery, if enabled
 //! DATA_DIR/logs/NAME.log      a process's output
 //! DATA_DIR/run/NAME.pid       a running process's ID
+//! DATA_DIR/run/sockets        a link to a container's sockets
 //! ```
 //! Other files are never removed.
 

@@ -48,6 +48,7 @@ mod process_config;
 mod restore_points;
 mod run_command;
 mod snapshots;
+mod socket_dir;
 mod sql_setup;
 mod startup;
 mod startup_progress;
