@@ -39,6 +39,10 @@ pub enum PortsError {
         "no free ports between {FIRST_BLOCK_PORT} and 32000: stop other playgrounds or processes that use this range"
     )]
     Exhausted,
+    #[error(
+        "this cluster needs its own addresses in 127.1.0.0/16, and the host has too few: on macOS, add them as \"On macOS\" in docs/development/playground.md shows"
+    )]
+    NoLoopbackAddresses,
 }
 
 /// A range of ports reserved for this playground until the value is dropped.
@@ -53,24 +57,41 @@ pub(crate) struct PortBlock {
 
 impl PortBlock {
     /// Reserves the preferred block of ports if it is free. Otherwise searches for a free block, starting at
-    /// a random one.
-    pub(crate) fn reserve(preferred: Option<u16>, random: u32) -> Result<PortBlock, PortsError> {
+    /// a random one. With `needs_addresses`, the host must have the block's loopback addresses.
+    pub(crate) fn reserve(
+        preferred: Option<u16>,
+        random: u32,
+        needs_addresses: bool,
+    ) -> Result<PortBlock, PortsError> {
+        // Linux has all of 127.0.0.0/8. macOS has only the addresses that the user has added.
+        let has_addresses = |first| TcpListener::bind((loopback_address(first, 1), 0)).is_ok();
+        PortBlock::reserve_suitable(preferred, random, |first| !needs_addresses || has_addresses(first))
+    }
+
+    fn reserve_suitable(
+        preferred: Option<u16>,
+        random: u32,
+        is_suitable: impl Fn(u16) -> bool,
+    ) -> Result<PortBlock, PortsError> {
         let start = (random % u32::from(BLOCK_COUNT)) as u16;
         let others =
             (0..BLOCK_COUNT).map(|step| FIRST_BLOCK_PORT + (start + step) % BLOCK_COUNT * PORTS_PER_BLOCK);
         let is_in_range = |first: &u16| {
             (FIRST_BLOCK_PORT..FIRST_BLOCK_PORT + BLOCK_COUNT * PORTS_PER_BLOCK).contains(first)
         };
+        let mut error = PortsError::Exhausted;
         for first in preferred.into_iter().filter(is_in_range).chain(others) {
-            if let Some(block) = PortBlock::reserve_exactly(first) {
+            if !is_suitable(first) {
+                error = PortsError::NoLoopbackAddresses;
+            } else if let Some(block) = PortBlock::reserve_exactly(first) {
                 return Ok(block);
             }
         }
-        Err(PortsError::Exhausted)
+        Err(error)
     }
 
-    pub(crate) fn reserve_any() -> Result<PortBlock, PortsError> {
-        PortBlock::reserve(None, getrandom::u32().unwrap_or(0))
+    pub(crate) fn reserve_any(needs_addresses: bool) -> Result<PortBlock, PortsError> {
+        PortBlock::reserve(None, getrandom::u32().unwrap_or(0), needs_addresses)
     }
 
     pub(crate) fn reserve_exactly(first: u16) -> Option<PortBlock> {
@@ -121,9 +142,13 @@ impl PortBlock {
 
     /// Returns the loopback address of the endpoint with this number.
     pub(crate) fn loopback_address(&self, endpoint: u8) -> Ipv4Addr {
-        let block = (self.first - FIRST_BLOCK_PORT) / PORTS_PER_BLOCK;
-        Ipv4Addr::new(127, 1, block as u8, endpoint)
+        loopback_address(self.first, endpoint)
     }
+}
+
+fn loopback_address(first_port: u16, endpoint: u8) -> Ipv4Addr {
+    let block = (first_port - FIRST_BLOCK_PORT) / PORTS_PER_BLOCK;
+    Ipv4Addr::new(127, 1, block as u8, endpoint)
 }
 
 pub(crate) fn have_shared_port(addresses: &[SocketAddr]) -> bool {
@@ -186,7 +211,12 @@ fn port_range(first: u16, count: usize) -> Option<Vec<u16>> {
 
 /// Binds a listener to a local address.
 pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, PortsError> {
-    TcpListener::bind(address).map_err(|source| PortsError::InUse { address, source })
+    node_os::socket::listen_exclusively(address).map_err(|source| match source.kind() {
+        io::ErrorKind::AddrNotAvailable if address.ip().is_loopback() && address.is_ipv4() => {
+            PortsError::NoLoopbackAddresses
+        }
+        _ => PortsError::InUse { address, source },
+    })
 }
 
 /// Returns the loopback address with this port.
@@ -213,21 +243,32 @@ mod tests {
 
     #[test]
     fn two_playgrounds_get_different_blocks() {
-        let one = PortBlock::reserve(None, 7).expect("a block");
-        let two = PortBlock::reserve(Some(one.first()), 7).expect("another block");
+        let one = PortBlock::reserve(None, 7, false).expect("a block");
+        let two = PortBlock::reserve(Some(one.first()), 7, false).expect("another block");
         assert_ne!(one.first(), two.first());
     }
 
     #[test]
+    fn block_is_one_whose_addresses_the_host_has() {
+        let has_addresses = |first| loopback_address(first, 1).octets()[2] % 2 == 1;
+        let block = PortBlock::reserve_suitable(Some(FIRST_BLOCK_PORT), 0, has_addresses).expect("a block");
+        assert!(has_addresses(block.first()));
+        assert!(matches!(
+            PortBlock::reserve_suitable(None, 0, |_| false),
+            Err(PortsError::NoLoopbackAddresses)
+        ));
+    }
+
+    #[test]
     fn released_block_is_reused_when_preferred() {
-        let first = PortBlock::reserve(None, 11).expect("a block").first();
-        let again = PortBlock::reserve(Some(first), 50).expect("a block").first();
+        let first = PortBlock::reserve(None, 11, false).expect("a block").first();
+        let again = PortBlock::reserve(Some(first), 50, false).expect("a block").first();
         assert_eq!(again, first);
     }
 
     #[test]
     fn port_zero_allocates_distinct_free_ports() {
-        let mut block = PortBlock::reserve(None, 3).expect("a block");
+        let mut block = PortBlock::reserve(None, 3, false).expect("a block");
         let mut all = mysql_addresses(LOCALHOST, Some(0), 5, &mut block).expect("ports");
         all.dedup();
         assert_eq!(all.len(), 5);
@@ -235,7 +276,7 @@ mod tests {
 
     #[test]
     fn shared_port_addresses_are_distinct() {
-        let mut block = PortBlock::reserve(None, 13).expect("a block");
+        let mut block = PortBlock::reserve(None, 13, false).expect("a block");
         let mut all = shared_port_addresses(Some(0), 18, &mut block).expect("addresses");
         assert!(all.iter().all(|one| one.ip().is_loopback() && one.port() == all[0].port()));
         all.dedup();
@@ -244,7 +285,7 @@ mod tests {
 
     #[test]
     fn requested_port_in_use_is_named_in_the_error() {
-        let mut block = PortBlock::reserve(None, 5).expect("a block");
+        let mut block = PortBlock::reserve(None, 5, false).expect("a block");
         let busy = TcpListener::bind(loopback(0)).expect("a port");
         let port = busy.local_addr().expect("an address").port();
         let error = mysql_addresses(LOCALHOST, Some(port), 1, &mut block).expect_err("taken");
@@ -262,7 +303,7 @@ mod tests {
 
     #[test]
     fn port_range_overflow_is_rejected() {
-        let mut block = PortBlock::reserve(None, 9).expect("a block");
+        let mut block = PortBlock::reserve(None, 9, false).expect("a block");
         assert!(matches!(
             mysql_addresses(LOCALHOST, Some(65_535), 3, &mut block),
             Err(PortsError::Range { .. })

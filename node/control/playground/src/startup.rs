@@ -94,6 +94,7 @@ impl ReservedCluster {
         let mut block = PortBlock::reserve(
             previous_record.as_ref().and_then(|previous_record| previous_record.port_block),
             random,
+            args.uses_shared_port(),
         )?;
         let kept_addresses = registry.kept_addresses(&layout.registry_key());
         let all_kept = registry.clusters.keys().flat_map(|key| registry.kept_addresses(key));

@@ -130,13 +130,15 @@ fn allocate_identity(
     registry: &ClusterRegistry,
     blue: &ClusterIdentity,
 ) -> Result<(PortBlock, ClusterIdentity), PlaygroundError> {
+    let has_shared_port = ports::have_shared_port(&blue.addresses);
     let is_used = |block: &PortBlock| registry.clusters.values().any(|it| it.address_block == block.first());
-    let (mut block, mut blocks_of_stopped_clusters) = (PortBlock::reserve_any()?, Vec::new());
+    let (mut block, mut blocks_of_stopped_clusters) = (PortBlock::reserve_any(has_shared_port)?, Vec::new());
     while is_used(&block) {
-        blocks_of_stopped_clusters.push(std::mem::replace(&mut block, PortBlock::reserve_any()?));
+        blocks_of_stopped_clusters
+            .push(std::mem::replace(&mut block, PortBlock::reserve_any(has_shared_port)?));
     }
     let (first, count) = (blue.addresses[0], blue.addresses.len());
-    let addresses = match ports::have_shared_port(&blue.addresses) {
+    let addresses = match has_shared_port {
         true => ports::shared_port_addresses(Some(first.port()), count, &mut block)?,
         false => ports::mysql_addresses(first.ip(), Some(0), count, &mut block)?,
     };
