@@ -7,6 +7,7 @@ use std::time::Duration;
 use crds::cluster::ClusterMode;
 use crds::names::Component;
 use crds::tls::NodeTlsMode;
+use crds::validate::ValidatedCluster;
 use node_api::SettingsGeneration;
 use tokio::sync::watch;
 
@@ -59,6 +60,25 @@ pub(crate) struct PreparedCluster {
     threads: Vec<JoinHandle<()>>,
     /// Keeps the data directory locked until the cluster stops.
     _dir_lock: DataDirLock,
+}
+
+/// Fills the disks of a new cluster from a snapshot or an object store.
+fn bootstrap(
+    args: &UpArgs,
+    layout: &DataDir,
+    cluster: &ValidatedCluster,
+    exists: bool,
+) -> Result<(), PlaygroundError> {
+    if exists {
+        return Err(DataDirError::ClusterExists { path: layout.root().to_path_buf() }.into());
+    }
+    match &args.from_snapshot {
+        Some(snapshot_path) => {
+            backup_commands::bootstrap_from_snapshot(snapshot_path, args.skip_verification, layout, cluster)?
+        }
+        None => object_store::bootstrap_from_object_store(&args.store, layout, cluster)?,
+    }
+    Ok(())
 }
 
 impl ReservedCluster {
@@ -156,18 +176,7 @@ impl ReservedCluster {
         let archive_port =
             accepted.cluster.effective_backtrack_window().is_some().then(|| block.next_port()).transpose()?;
         if bootstraps && !args.supervise {
-            if previous_record.is_some() {
-                return Err(DataDirError::ClusterExists { path: layout.root().to_path_buf() }.into());
-            }
-            match &args.from_snapshot {
-                Some(snapshot_path) => backup_commands::bootstrap_from_snapshot(
-                    snapshot_path,
-                    args.skip_verification,
-                    layout,
-                    &accepted.cluster,
-                )?,
-                None => object_store::bootstrap_from_object_store(&args.store, layout, &accepted.cluster)?,
-            }
+            bootstrap(args, layout, &accepted.cluster, previous_record.is_some())?;
         } else if !bootstraps && previous_record.is_none() && !layout.has_volume()? {
             layout.discard_staged_backups()?;
         }
