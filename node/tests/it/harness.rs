@@ -1,6 +1,8 @@
 //! The test harness. Each test gets its own cluster on free ports in a temporary directory, which is always
 //! stopped at the end.
 
+// The examples include this file by its path.
+#[path = "harness/processes.rs"]
 mod processes;
 
 use std::cell::RefCell;
@@ -18,7 +20,7 @@ use node_archive::{Archive, RestorePoint};
 use serde_json::Value;
 use tempfile::TempDir;
 
-pub(crate) use self::processes::{command_line, parent_of, processes_in, signal};
+pub(crate) use self::processes::*;
 
 /// How long to wait for a condition, unless a test specifies otherwise.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
