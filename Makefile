@@ -142,6 +142,13 @@ check: record-parts lint ## Run lint and the unit and simulation tests, and reco
 	$(simulation_tests)
 	@! command -v cargo-deny >/dev/null || $(MAKE) deny ADVISORIES=1
 
+# Clippy does not link, so `true` stands in for the tools that build the C dependencies, which would need Apple's SDK.
+macos-check: ## Compile and lint the workspace for macOS on Apple silicon; nothing is linked or run
+	@.ci/setup build
+	rustup target add aarch64-apple-darwin
+	env $(addsuffix _aarch64_apple_darwin=true,CC CXX AR) cargo clippy --locked --workspace --all-targets --quiet \
+	  --target aarch64-apple-darwin --target-dir $(TARGET)/macos -- -D warnings
+
 deny: ## Check the dependencies' licences and sources; ADVISORIES=1 also downloads and checks security advisories
 	@tools=$$(.ci/conda cargo-deny cargo-deny=0.19) \
 	  && $$tools/cargo-deny check bans licenses sources $(if $(ADVISORIES),advisories)
