@@ -1,10 +1,9 @@
-# The checks of .ci/run and all parts of .ci/parts.toml as parallel jobs, and the tests that need Docker. The release workflow calls this one.
+# The checks of .ci/run and all parts of .ci/parts.toml as parallel jobs, and the tests that need Docker.
 name: ci
 on:
   push:
     branches: [main]
   pull_request:
-  workflow_call:
 permissions:
   contents: read
 concurrency:
@@ -18,7 +17,7 @@ jobs:
     outputs:
       targets: ${{ steps.list.outputs.targets }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - id: list
         name: List the arguments of make for each job
@@ -38,10 +37,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0, persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: actions/setup-python@v6
+      - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/setup-python@v7
         with: {python-version-file: .python-version}
       - uses: actions/setup-node@v6
         with: {node-version: 26}
@@ -61,6 +60,9 @@ jobs:
         with: {shared-key: workspace}
       # Ubuntu's chromium package installs a snap, so the runner's Chrome takes its place.
       - run: sudo ln -sf /usr/bin/google-chrome /usr/bin/chromium
+      - &remove-mysql
+        name: Remove Oracle's MySQL, which conflicts with the MariaDB packages of .ci/setup
+        run: sudo apt-get remove --yes mysql-client-core-8.0 mysql-server-core-8.0
       # These jobs need e2e/cluster, which e2e/run.sh uses only if kind is missing.
       - run: sudo rm "$(command -v kind)"
         if: startsWith(matrix.targets, 'e2e') && matrix.targets != 'e2e'
@@ -75,9 +77,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: {python-version-file: .python-version}
       - uses: actions/setup-node@v6
         with: {node-version: 26}
@@ -86,6 +88,7 @@ jobs:
       - uses: actions/setup-java@v5
         with: {distribution: temurin, java-version: 25}
       - run: docker build --tag borealis:ci .
+      - *remove-mysql
       - run: .ci/setup e2e && IMAGE=borealis:ci e2e/container.sh
       - name: Test the example on the real Python image
         run: |
@@ -95,9 +98,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: {python-version-file: .python-version}
       # The runner has Docker, kind, kubectl, Helm and the mysql client.
       - name: Build the image and start a cluster, as a new user does

@@ -17,7 +17,9 @@ for tool in go gcc python3 openssl kubectl; do
   }
 done
 need=()
-for p in containerd runc containernetworking-plugins nftables iptables conntrack iproute2 busybox-static; do
+# Docker's package containerd.io has both programs, and conflicts with the distribution's packages.
+for p in containerd runc; do PATH=$PATH:/usr/sbin command -v $p >/dev/null || need+=("$p"); done
+for p in containernetworking-plugins nftables iptables conntrack iproute2 busybox-static; do
   dpkg -s $p >/dev/null 2>&1 || need+=("$p")
 done
 [ ${#need[@]} -eq 0 ] || {
