@@ -88,11 +88,9 @@ image: ## Build a container image without Docker into target/image.tar; PROFILE=
 	@packages/files.sh target/image $(TARGET)/$(or $(PROFILE),release)/borealis
 	@python3 packages/archive.py target/image target/image.tar $(or $(IMAGE),borealis:dev)
 
-packages: ## Build a .tar.gz, a .deb, a Python wheel and their checksums into target/packages; PROFILE=debug builds faster
-	$(call prebuilt,release,borealis-node borealis-operator)
-	@.ci/setup $(if $(PREBUILT),,build) strip:binutils python3:python3
-	$(if $(PREBUILT),,$(call build,release) -p node -p operator --bins)
-	@packages/make.sh $(TARGET)/$(or $(PROFILE),release) target/packages
+packages: ## Build a .tar.gz, a Python wheel, on Linux a .deb, and their checksums into target/packages; PROFILE=debug builds faster
+	@.ci/setup build python3:python3
+	@python3 packages/make.py --profile $(or $(PROFILE),release) target/packages
 
 book: ## Build the manual with mdBook into target/book
 	@docs/build.sh
@@ -306,6 +304,10 @@ terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fi
 packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
 	@e2e/packages.sh target/packages
 
+arm64-test: ## Build the packages for arm64, and run failovers and open the released data under QEMU; needs micromamba
+	@.ci/setup build e2e qemu-aarch64:qemu-user
+	@$(stage) $@ 3600 e2e/arm64.sh
+
 install-test: ## Install the last commit with `cargo install --git` and run a cluster; PROFILE=debug builds faster
 	@.ci/setup build e2e
 	@e2e/cargo_install.sh $(if $(filter debug,$(PROFILE)),--debug)
@@ -348,6 +350,10 @@ e2e-versions: kubernetes-tools ## Run the kind quickstart and a smoke test on ol
 quickstart-test: workspace ## Run the kind quickstart, or PAGE, as it is written, on kind or (as root) on e2e/cluster
 	@.ci/setup e2e image
 	@$(stage) $@ 1800 e2e/quickstart.sh
+
+release-test: ## Publish a release to a registry on loopback, and install it from there on e2e/cluster; needs root and micromamba
+	@.ci/setup build e2e htpasswd:apache2-utils
+	@PROFILE=$(or $(PROFILE),debug) $(stage) $@ 3600 e2e/release.sh
 
 failovers: kubernetes-tools ## Measure N=100 failovers for each kind of fault on three zones; needs root
 	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals e2e/run.sh failovers

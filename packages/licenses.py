@@ -1,6 +1,6 @@
 """Prints the licence texts of all Rust dependencies of the released binaries.
 
-usage: licenses.py > THIRD-PARTY-LICENSES
+usage: licenses.py [TARGET] > THIRD-PARTY-LICENSES
 """
 
 import json
@@ -17,13 +17,14 @@ RELEASED_PACKAGES = ("node", "operator")
 LICENSE_FILE = re.compile(r"licen[cs]e|copying|copyright|notice|unlicense", re.IGNORECASE)
 WITHOUT_CARGO = (
     "The licence texts of the Rust dependencies are missing, because Cargo was not installed when this was packaged. "
-    "Do not distribute this image or package. Build it on a host with Rust for that."
+    "Do not distribute this image. Build it on a host with Rust for that."
 )
 
 
 def dependencies() -> list[dict[str, Any]]:
     """Returns the third-party packages that the released packages link, sorted by name."""
-    platform = subprocess.check_output(["rustc", "--print", "host-tuple"], cwd=ROOT, text=True).strip()
+    host = subprocess.check_output(["rustc", "--print", "host-tuple"], cwd=ROOT, text=True).strip()
+    platform = sys.argv[1] if len(sys.argv) > 1 else host
     command = ["cargo", "metadata", "--quiet", "--format-version=1", "--locked", f"--filter-platform={platform}"]
     metadata = json.loads(subprocess.check_output(command, cwd=ROOT))
     packages = {package["id"]: package for package in metadata["packages"]}

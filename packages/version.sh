@@ -1,14 +1,10 @@
 #!/usr/bin/env bash
-# usage: packages/version.sh [VERSION]
-# Prints the version in Cargo.toml. Fails if VERSION, or the version or appVersion of a chart, differs from it: the
-# operator chart's appVersion is the default image tag. Also fails if CHANGELOG.md has no section for the version.
+# usage: packages/version.sh
+# Prints the version in Cargo.toml. Fails if the version or appVersion of a chart differs from it: the operator chart's
+# appVersion is the default image tag. Also fails if CHANGELOG.md has no section for the version.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)
-[ "${1:-$version}" = "$version" ] || {
-  echo "the release is $1, but Cargo.toml has version $version" >&2
-  exit 1
-}
 for chart in charts/*/Chart.yaml; do
   for key in version appVersion; do
     grep -qxF "$key: $version" "$chart" || {

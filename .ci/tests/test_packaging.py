@@ -48,7 +48,6 @@ class HostWithoutRust(unittest.TestCase):
             "playground": "debug/borealis-node",
             "kind": "debug/borealis",
             "image": "release/borealis",
-            "packages": "release/borealis-node",
         }
         for target, binary in binaries.items():
             with self.subTest(target):
@@ -84,11 +83,23 @@ class HostWithoutRust(unittest.TestCase):
         assert "Do not distribute" in result.stdout
         assert "Do not distribute" in result.stderr
 
-    def test_a_build_on_macos_points_to_the_container(self) -> None:
+    def test_a_target_that_cannot_run_on_the_system_points_to_the_container(self) -> None:
+        for system, target in (("FreeBSD", "playground"), ("Darwin", "image")):
+            self.write_script("bin/uname", f"echo {system}")
+            result = self.run_command("make", target)
+            assert result.returncode == 2
+            assert "docs/getting-started/container.md" in result.stderr
+
+    def test_macos_needs_only_a_compiler_and_rust_for_a_build(self) -> None:
         self.write_script("bin/uname", "echo Darwin")
-        result = self.run_command("make", "playground")
-        assert result.returncode == 2
-        assert "docs/getting-started/container.md" in result.stderr
+        for tool in ("cc", "cargo"):
+            self.write_script(f"bin/{tool}")
+        assert self.run_command(".ci/setup", "build").returncode == 0
+
+    def test_the_tests_need_the_client_of_mariadb_beside_that_of_mysql(self) -> None:
+        self.write_script("bin/mysql")
+        for group in ("test", "e2e"):
+            assert "mariadb-client" in self.run_command(".ci/setup", group).stderr
 
     def test_build_jobs_fit_the_memory_and_the_cores(self) -> None:
         self.write_script("bin/nproc", "echo 12")

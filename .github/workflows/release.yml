@@ -1,75 +1,106 @@
-# A tag such as v0.2.0 publishes the packages, the Python wheels and the Helm charts as a release, and the image as
-# :0.2.0 for amd64 and arm64. The workflow needs only the repository's own token.
+# A tag such as v0.5.0 publishes the image, the Helm charts and the packages. A run that you start manually builds and
+# tests the same files, and publishes nothing. The steps are the scripts in packages/release, which `make release-test`
+# also runs. The workflow needs only the repository's own token.
 name: release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 permissions:
   contents: read
+defaults:
+  run: {shell: bash}
+env:
+  CARGO_INCREMENTAL: "0"
 jobs:
-  version:
+  check:
     runs-on: ubuntu-24.04
-    outputs:
-      version: ${{ steps.check.outputs.version }}
-      image: ${{ steps.check.outputs.image }}
+    timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v5
-      - id: check
-        name: Check that the tag, this repository, Cargo.toml, the charts and the changelog agree
+      - &checkout
+        uses: actions/checkout@v7
+        with: {persist-credentials: false}
+      - run: packages/release/check.sh "${TAG:-v$(packages/version.sh)}" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+        env: {TAG: "${{ github.ref_type == 'tag' && github.ref_name || '' }}"}
+  test:
+    needs: check
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: &debian
+      image: rust:1.100-bookworm
+      # The tests need an init process that reaps stopped clusters, mounts of their own, and clusters in /dev/shm.
+      options: --init --privileged --shm-size 4g
+    steps:
+      - *checkout
+      - &micromamba
+        uses: mamba-org/setup-micromamba@v3
+        with: {init-shell: none}
+      # The Python of actions/setup-python is built for Ubuntu's glibc. The other programs of conda-forge's environment
+      # stay off the PATH, because the image is made of Debian's.
+      - &prepare-debian
+        name: Install Rust and Python
         run: |
-          packages/version.sh "${GITHUB_REF_NAME#v}"
-          grep -qxF "repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"" Cargo.toml \
-            || { echo "Set repository in Cargo.toml to $GITHUB_SERVER_URL/$GITHUB_REPOSITORY" >&2; exit 1; }
-          printf '%s\n' "version=${GITHUB_REF_NAME#v}" "image=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
-  ci:
-    needs: version
-    uses: ./.github/workflows/ci.yml
-  build:
-    needs: [version, ci]
-    permissions: {contents: read, packages: write}
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup toolchain install --no-self-update
+          micromamba create --quiet --yes --prefix /opt/python --channel conda-forge "python=$(<.python-version)"
+          ln -s /opt/python/bin/python3 /usr/local/bin/python3
+      - run: make test
+  linux:
+    needs: check
     strategy:
+      fail-fast: false
       matrix:
-        include:
-          - {runner: ubuntu-24.04, architecture: amd64}
-          - {runner: ubuntu-24.04-arm, architecture: arm64}
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
-    env:
-      IMAGE: ${{ needs.version.outputs.image }}:${{ needs.version.outputs.version }}-${{ matrix.architecture }}
-      ARCHITECTURE: ${{ matrix.architecture }}
+    container: *debian
     steps:
-      - uses: actions/checkout@v5
-      - name: Build the packages against Debian 12's glibc
+      - *checkout
+      - *micromamba
+      - *prepare-debian
+      - run: packages/release/build.sh target/builds
+      - &upload
+        uses: actions/upload-artifact@v7
+        with: {name: "build-${{ runner.os }}-${{ runner.arch }}", path: target/builds, if-no-files-found: error, overwrite: true}
+  macos:
+    needs: check
+    runs-on: macos-26
+    timeout-minutes: 120
+    steps:
+      - *checkout
+      - uses: actions/setup-python@v7
+        with: {python-version-file: .python-version}
+      - name: Install Rust and the mysql client
         run: |
-          docker run --rm --volume "$PWD:/src" --workdir /src --env "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" \
-            rust:1.100-bookworm make packages
-          sudo mv target/packages/SHA256SUMS "target/packages/SHA256SUMS-$ARCHITECTURE"
-      - uses: actions/upload-artifact@v4
-        with: {name: "packages-${{ matrix.architecture }}", path: target/packages}
-      - run: docker build --tag "$IMAGE" .
-      - run: docker run --rm --entrypoint borealis-node "$IMAGE" --version
-      - run: docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN" && docker push "$IMAGE"
-        env: {TOKEN: "${{ github.token }}"}
+          rustup toolchain install --no-self-update
+          brew install mysql-client
+          echo "$(brew --prefix mysql-client)/bin" >>"$GITHUB_PATH"
+      - run: packages/release/build.sh target/builds
+      - *upload
   publish:
-    needs: [version, build]
+    # This job waits for macos, but does not need it to pass. A Mac whose tests have failed has uploaded nothing.
+    needs: [test, linux, macos]
+    if: ${{ !cancelled() && github.event_name == 'push' && needs.test.result == 'success' && needs.linux.result == 'success' }}
     permissions: {contents: write, packages: write}
     runs-on: ubuntu-24.04
-    env:
-      IMAGE: ${{ needs.version.outputs.image }}
-      VERSION: ${{ needs.version.outputs.version }}
-      GH_TOKEN: ${{ github.token }}
+    timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
-        with: {pattern: "packages-*", path: release, merge-multiple: true}
-      - name: Package the CRDs and the charts, with this repository's image as the default
-        run: |
-          packages/charts.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$IMAGE" release
-          awk 'FNR == 1 { print "---" } 1' crds/yaml/*.yaml >release/borealis-crds.yaml
-      - name: Publish the image, then the release
-        run: |
-          tags=(--tag "$IMAGE:$VERSION" --tag "$IMAGE:v$VERSION") options=()
-          if [[ $VERSION = *-* ]]; then options+=(--prerelease); else tags+=(--tag "$IMAGE:latest"); fi
-          docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker buildx imagetools create "${tags[@]}" "$IMAGE:$VERSION-amd64" "$IMAGE:$VERSION-arm64"
-          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "${options[@]}" release/*
+      - *checkout
+      - *micromamba
+      - uses: actions/download-artifact@v8
+        with: {pattern: "build-*", path: target/builds, merge-multiple: true}
+      - run: packages/release/publish.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "ghcr.io/${GITHUB_REPOSITORY,,}" target/builds
+        env:
+          GH_TOKEN: ${{ github.token }}
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_TOKEN: ${{ github.token }}
+  action:
+    needs: publish
+    # Without this condition, a failure of macos would skip this job too.
+    if: ${{ !cancelled() && needs.publish.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - *checkout
+      - uses: ./
+      - run: packages/smoke_test.sh

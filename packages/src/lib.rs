@@ -1,11 +1,11 @@
-//! A multi-call binary for the image that combines `borealis-node`, `borealis-operator` and `kubectl-aurora`,
-//! because a third of the operator's code is also in `borealis-node`. The name that it is invoked by selects
-//! the command, and the default is `borealis-node`.
+//! The multi-call binary of the image and the packages. It combines `borealis-node`, `borealis-operator` and
+//! `kubectl-aurora`, because a third of the operator's code is also in `borealis-node`.
 
 use std::path::Path;
 use std::process::ExitCode;
 
-fn main() -> ExitCode {
+/// Runs the command that the binary is invoked as. The default is `borealis-node`.
+pub fn main() -> ExitCode {
     let invoked_as = std::env::args_os().next().unwrap_or_default();
     let invoked_as = Path::new(&invoked_as).file_stem().unwrap_or_default();
     if borealis_operator::BINARY_NAMES.iter().any(|name| invoked_as == *name) {
