@@ -38,17 +38,15 @@ def query(playground: Playground, endpoint: str, sql: str) -> str:
     return playground.run("connect", endpoint, "--", "-NBe", sql).strip()
 
 
-def wait_for_write(playground: Playground, endpoint: str, sql: str) -> None:
+def query_when_ready(playground: Playground, endpoint: str, sql: str) -> str:
     deadline = time.monotonic() + FAILOVER_SECONDS
     while True:
         try:
-            query(playground, endpoint, sql)
+            return query(playground, endpoint, sql)
         except PlaygroundError:
             if time.monotonic() > deadline:
                 raise
             time.sleep(0.5)
-        else:
-            return
 
 
 def check_failover(mode: str, first_endpoint: str, second_endpoint: str) -> None:
@@ -58,7 +56,7 @@ def check_failover(mode: str, first_endpoint: str, second_endpoint: str) -> None
             playground, first_endpoint, f"CREATE TABLE t (id INT PRIMARY KEY); {writes} SELECT @@aurora_server_id"
         )
         playground.run("kill", killed)
-        wait_for_write(playground, second_endpoint, "REPLACE INTO t VALUES (101)")
+        query_when_ready(playground, second_endpoint, "REPLACE INTO t VALUES (101)")
         state = "SELECT @@aurora_server_id, COUNT(*), SUM(id) FROM t"
         (survivor,) = {"stored-0", "stored-1"} - {killed}
         found = query(playground, second_endpoint, state)
@@ -66,7 +64,7 @@ def check_failover(mode: str, first_endpoint: str, second_endpoint: str) -> None
             found, f"{survivor}\t101\t5151", f"{mode}: {survivor} has all rows and writes after {killed} is killed"
         )
         playground.run("start", killed)
-        found = query(playground, killed, state)
+        found = query_when_ready(playground, killed, state)
         require_equal(found, f"{killed}\t101\t5151", f"{mode}: {killed} returns with all rows")
 
 
