@@ -50,7 +50,8 @@ export class Cluster {
 
   /** Opens the console in a new browser profile, or as another tab of `context`. */
   async open(options = {}, context = undefined) {
-    const page = await (context ?? (await browser.newContext(options))).newPage();
+    // Without a GPU, animations take more CPU time than the cluster.
+    const page = await (context ?? (await browser.newContext({ reducedMotion: "reduce", ...options }))).newPage();
     page.setDefaultTimeout(TIMEOUT_MS);
     this.errors ??= [];
     page.on("pageerror", (error) => this.errors.push(error.stack));

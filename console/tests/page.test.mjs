@@ -196,11 +196,17 @@ describe("single-master", () => {
     }
   });
 
-  test("a sixth tab loads, and the first one can still act", async () => {
-    const tabs = await Promise.all(Array.from({ length: 5 }, () => cluster.open({}, cluster.page.context())));
-    assert.doesNotMatch(tabs[0].url(), /key=/);
+  test("a sixth tab loads, and the first one can still act", async (t) => {
+    for (let number = 2; number <= 6; number++) {
+      const tab = await cluster.page.context().newPage();
+      t.after(() => tab.close());
+      // Drawing a whole page takes most of the CPU time.
+      await tab.setViewportSize({ width: 320, height: 200 });
+      await tab.goto((await cluster.status()).console, { timeout: 60_000 });
+      await tab.locator("#health[data-state=healthy]").waitFor({ timeout: 60_000 });
+      assert.doesNotMatch(tab.url(), /key=/);
+    }
     await recoverAll(cluster.page);
-    await Promise.all(tabs.map((tab) => tab.close()));
   });
 
   test("a failover is told step by step", async () => {

@@ -63,10 +63,11 @@ const HANDLERS = {
 // Some mobile browsers have no shared workers.
 const canShare = "SharedWorker" in window;
 const channelName = canShare ? location.pathname : newSession();
-new BroadcastChannel(channelName).addEventListener("message", ({ data: { name, data } }) => {
-  const parsed = JSON.parse(data);
-  for (const handle of HANDLERS[name]) handle(parsed);
+const channel = new BroadcastChannel(channelName);
+channel.addEventListener("message", ({ data: { name, data } }) => {
+  for (const handle of HANDLERS[name] ?? []) handle(JSON.parse(data));
 });
+channel.postMessage({ name: "replay" });
 /** Exported so that the worker is not garbage-collected. */
 export const worker = new (canShare ? SharedWorker : Worker)("events.js", { name: channelName, type: "module" });
 worker.addEventListener("error", () => say(byId("health"), "The page has not loaded completely. Reload it."));

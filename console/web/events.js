@@ -24,7 +24,8 @@ function connect() {
   });
 }
 
-addEventListener("connect", () => {
+// A new tab asks through the channel, so it is certain to receive the response.
+channel.addEventListener("message", () => {
   for (const [name, data] of latest) channel.postMessage({ name, data });
 });
 connect();

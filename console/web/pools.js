@@ -59,9 +59,10 @@ export const connectionPools = (begin, order) => ({
       do: async (lesson) => {
         [lesson.lost, lesson.at] = [cluster.writer ?? "", Date.now()];
         await act("fail_over");
-        await lesson.until("both pools to get read-only errors", () =>
-          [KEEPS, RENEWS].every((pool) => requestsOf(lesson, pool).refused.length >= 3),
-        );
+        const refusals = () => Math.min(...[KEEPS, RENEWS].map((pool) => requestsOf(lesson, pool).refused.length));
+        const hasMoved = () => cluster.endpoints[0].leads_to.some((name) => name !== lesson.lost);
+        await lesson.until("both pools to get read-only errors", () => refusals() >= 3 || hasMoved());
+        check(refusals() > 0, "the endpoint was updated before both pools had reached the old writer");
       },
     },
     {
