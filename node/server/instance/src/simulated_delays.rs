@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use node_sql_catalog::context::ReaderKind;
 use node_sql_catalog::variables::GlobalVariables;
 
 use crate::server::integer_variable;
@@ -31,7 +32,7 @@ impl SimulatedDelays {
                 0,
             )),
             failover: (seconds("borealis_min_failover_seconds"), seconds("borealis_max_failover_seconds")),
-            batches_feed: variables.get("borealis_reader").is_ok_and(|kind| kind.text() != "LIVE"),
+            batches_feed: ReaderKind::from_variables(variables) != ReaderKind::Live,
         }
     }
 

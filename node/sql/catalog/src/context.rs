@@ -19,6 +19,7 @@ use node_error_codes::{
     ER_WARN_ALLOWED_PACKET_OVERFLOWED, ER_WARN_DATA_OUT_OF_RANGE, ER_WRONG_VALUE_FOR_TYPE,
 };
 use node_fault_rules::InstanceFaults;
+use node_fault_rules::rules::FaultRuleSet;
 use node_locks::memory_budget::MemoryReservation;
 use node_locks::{Condvar, Mutex, runtime};
 use node_sql_parser::ast::{LockedTable, VariableScope, Xid};
@@ -146,6 +147,16 @@ pub enum ReaderKind {
     Stale,
 }
 
+impl ReaderKind {
+    pub fn from_variables(variables: &GlobalVariables) -> Self {
+        match variables.get("borealis_reader").ok().and_then(|kind| kind.display()).as_deref() {
+            Some("FRESH") => Self::Fresh,
+            Some("STALE") => Self::Stale,
+            _ => Self::Live,
+        }
+    }
+}
+
 /// State shared by all sessions of an instance.
 pub struct InstanceState {
     /// The server process that hosts the sessions.
@@ -201,11 +212,7 @@ impl InstanceState {
             coordination: Arc::new(CoordinationState::new(host.clone())),
             host,
             is_temporary: variables.get("borealis_temporary_cluster").is_ok_and(|on| on == Value::Int(1)),
-            reader: match variables.get("borealis_reader").ok().and_then(|kind| kind.display()).as_deref() {
-                Some("FRESH") => ReaderKind::Fresh,
-                Some("STALE") => ReaderKind::Stale,
-                _ => ReaderKind::Live,
-            },
+            reader: ReaderKind::from_variables(&variables),
             performance: PerformanceSchema::new(performance_schema_enabled),
             usage: AccountUsageTracker::default(),
             variables: Arc::new(variables),
@@ -231,6 +238,14 @@ impl InstanceState {
 
     pub fn is_replica(&self) -> bool {
         self.store.get().is_some_and(|store| !store.is_writable())
+    }
+
+    /// Returns the stored fault rules, or none if they were copied from another volume.
+    pub fn own_fault_rules(&self, stored: Option<FaultRuleSet>) -> SqlResult<FaultRuleSet> {
+        let volume = self.variables.get("server_uuid")?.text().into_owned();
+        Ok(stored
+            .filter(|stored| stored.volume == volume)
+            .unwrap_or(FaultRuleSet { volume, ..FaultRuleSet::default() }))
     }
 
     /// Returns which commits a session's reads must see. `has_forwarded_write` is as `wrote` in

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use node_fault_rules::rules::FaultRuleSet;
 use node_sql_types::error::SqlResult;
 use node_store_api::row_store::{ReadMode, TxnOptions};
 use node_tables::catalog_rows::{decode, fault_rules_key};
@@ -248,7 +247,7 @@ pub fn show_status(context: &SessionContext, session: bool) -> Vec<(String, Stri
 fn has_stale_read(context: &SessionContext) -> SqlResult<bool> {
     let Some(store) = context.instance.store.get() else { return Ok(false) };
     let row = store.begin(TxnOptions::default()).get(&fault_rules_key(), ReadMode::Snapshot)?;
-    Ok(row.as_deref().map(decode::<FaultRuleSet>).transpose()?.is_some_and(|rules| rules.has_stale_read))
+    Ok(context.instance.own_fault_rules(row.as_deref().map(decode).transpose()?)?.has_stale_read)
 }
 
 fn to_row((name, value): (&str, &String)) -> (String, String) {

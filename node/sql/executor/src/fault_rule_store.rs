@@ -18,17 +18,9 @@ pub(crate) struct FaultRuleStore<'a> {
     pub(crate) instance: &'a InstanceState,
 }
 
-/// Returns the stored rules, or none if they were copied from another volume.
-pub(crate) fn own_rules(stored: Option<FaultRuleSet>, instance: &InstanceState) -> SqlResult<FaultRuleSet> {
-    let volume = instance.variables.get("server_uuid")?.text().into_owned();
-    Ok(stored
-        .filter(|stored| stored.volume == volume)
-        .unwrap_or(FaultRuleSet { volume, ..FaultRuleSet::default() }))
-}
-
 impl FaultRuleStore<'_> {
     fn decode(&self, row: Option<Bytes>) -> SqlResult<FaultRuleSet> {
-        own_rules(row.as_deref().map(decode).transpose()?, self.instance)
+        self.instance.own_fault_rules(row.as_deref().map(decode).transpose()?)
     }
 
     /// Returns the rules that this instance has applied.

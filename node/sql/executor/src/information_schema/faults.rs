@@ -8,7 +8,6 @@ use node_sql_types::types::Value;
 use node_tables::catalog_rows::fault_rules_key;
 
 use super::{count, text};
-use crate::fault_rule_store::own_rules;
 use crate::schema::SchemaView;
 
 pub(crate) fn rules(view: &SchemaView, ctx: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
@@ -27,7 +26,7 @@ pub(crate) fn rules(view: &SchemaView, ctx: &SessionContext) -> SqlResult<Vec<Ve
             text(zone.utc_to_local(expiry).format(0)),
         ]
     };
-    Ok(own_rules(view.load_current(&fault_rules_key())?, &ctx.instance)?.rules.iter().map(row).collect())
+    Ok(ctx.instance.own_fault_rules(view.load_current(&fault_rules_key())?)?.rules.iter().map(row).collect())
 }
 
 pub(super) fn user_errors(ctx: &SessionContext) -> Vec<Vec<Value>> {
