@@ -128,6 +128,8 @@ impl QueryEngine {
         for option in [DbConfig::SQLITE_DBCONFIG_DQS_DML, DbConfig::SQLITE_DBCONFIG_DQS_DDL] {
             connection.set_db_config(option, false).map_err(SqlError::internal)?;
         }
+        // Otherwise SQLite compiles a cached statement again whenever its planner has looked at a bound value.
+        connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true).map_err(SqlError::internal)?;
         register_collations(&connection);
         let context = computed.context.clone();
         let functions = RefCell::new(RegisteredFunctions::new(&connection, &context, FUNCTIONS)?);
@@ -166,6 +168,16 @@ impl QueryEngine {
     /// Returns the catalog of databases and tables as this session sees it.
     pub(crate) fn schema_view(&self) -> SchemaView {
         self.computed.schema.view(&self.context)
+    }
+
+    /// Returns how often SQLite has compiled a cached query again.
+    #[cfg(test)]
+    pub(crate) fn recompilations(&self, sql: &str) -> i32 {
+        let plan = translate_in_session(&self.context, sql, &self.schema_view()).unwrap();
+        let Statement::Query(query) = plan.statement else { panic!("{sql} is not a query") };
+        let statement = self.connection.prepare_cached(&query.sql).unwrap();
+        assert!(statement.get_status(rusqlite::StatementStatus::Run) > 0, "{sql} was not cached");
+        statement.get_status(rusqlite::StatementStatus::RePrepare)
     }
 
     pub(crate) fn interrupt_handle(&self) -> InterruptHandle {

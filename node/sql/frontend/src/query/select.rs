@@ -319,7 +319,11 @@ impl Binder<'_> {
             }
             Ok(if value.is_literal() { sql } else { sql!("ifnull({},0)", sql) })
         };
-        let count = Some(number(&limit.count)?);
+        let count = Some(match &limit.count.kind {
+            // SQLite's planner sees a limit only in the text.
+            ExprKind::Int(n) => Sql::from(i64::try_from(*n).unwrap_or(i64::MAX)),
+            _ => number(&limit.count)?,
+        });
         Ok(LimitClause { count, offset: limit.offset.as_ref().map(number).transpose()? })
     }
 

@@ -34,6 +34,22 @@ fn rows_read(server: &TestServer, run: impl FnOnce()) -> u64 {
 }
 
 #[test]
+fn a_repeated_query_is_compiled_once() {
+    let server = TestServer::new();
+    let mut client = create_posts(&server);
+    for query in [
+        "SELECT slug FROM posts WHERE id = ? LIMIT 21",
+        "SELECT id FROM posts ORDER BY id LIMIT 10 OFFSET ?",
+        "SELECT id FROM posts WHERE number = ? AND sent = 1",
+    ] {
+        for value in ["1", "0", "2"] {
+            client.run(&query.replace('?', value));
+        }
+        assert_eq!(client.0.engine.recompilations(&query.replace('?', "2")), 0, "{query}");
+    }
+}
+
+#[test]
 fn everyday_lookups_read_few_rows() {
     let server = TestServer::new();
     let mut client = create_posts(&server);
