@@ -248,6 +248,8 @@ pub(crate) struct StorageDriver {
     /// The buffer for the actions being performed, kept to reuse its allocation.
     spare_actions: Vec<StorageAction>,
     outgoing: OutgoingReplies,
+    /// Whether the feed's subscribers get this batch's decisions only after its replies.
+    has_unsent_feed: bool,
     admission: DiskAdmission,
     disk_full: Option<String>,
     disk_checked: Option<Instant>,
@@ -280,6 +282,7 @@ impl StorageDriver {
             actions: Vec::new(),
             spare_actions: Vec::new(),
             outgoing: OutgoingReplies { generations, replies: Vec::new() },
+            has_unsent_feed: false,
             disk_full: None,
             disk_checked: None,
             swept_at: Instant::now(),
@@ -310,6 +313,9 @@ impl StorageDriver {
         }
         self.perform_actions()?;
         self.outgoing.send();
+        if std::mem::take(&mut self.has_unsent_feed) {
+            self.shared.feed.send_to_parked(&self.shared);
+        }
         self.unpublished = self.unpublished || self.status() != *self.shared.published.lock();
         if self.unpublished && self.published_at.is_none_or(|at| at + PUBLISH_DELAY <= now) {
             self.publish_status(now);
@@ -492,6 +498,11 @@ impl StorageDriver {
     fn publish_to_feed(&mut self, items: Vec<ChangeFeedItem>) {
         self.shared.bulk_payloads.mark_all_committed(&items);
         self.shared.feed.push(&self.shared, items);
+        // A lone node keeps its log in memory, so the feed loses almost no time if the votes go first.
+        self.has_unsent_feed = self.shared.peers.len() == 1;
+        if !self.has_unsent_feed {
+            self.shared.feed.send_to_parked(&self.shared);
+        }
     }
 
     /// Sends a request to a peer. Errors are ignored, because a closed connection is reported separately and

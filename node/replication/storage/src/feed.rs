@@ -92,12 +92,18 @@ impl SharedChangeFeed {
             false
         });
     }
-    /// Appends decided transactions and sends them to the parked subscribers.
+    /// Appends decided transactions. The parked subscribers get them from [`Self::send_to_parked`].
     pub(crate) fn push(&self, shared: &StorageContext, items: Vec<ChangeFeedItem>) {
         let is_large = items.iter().map(item_bytes).sum::<usize>() > DIRECT_SEND_BYTES_MAX;
         let applied = shared.applied.lock().clone();
         self.buffer.send_modify(|feed| feed.push(items, &applied));
-        self.unpark_if(|parked| is_large || self.send_directly(shared, parked) != Ok(true));
+        if is_large {
+            self.unpark_if(|_| true);
+        }
+    }
+    /// Sends the parked subscribers the transactions that they lack.
+    pub(crate) fn send_to_parked(&self, shared: &StorageContext) {
+        self.unpark_if(|parked| self.send_directly(shared, parked) != Ok(true));
     }
     /// Tells subscribers the oldest read snapshot still in use (the low-water mark), if it has changed.
     pub(crate) fn set_low_water_mark(&self, low: &VersionVector) {
