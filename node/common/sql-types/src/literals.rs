@@ -1,7 +1,5 @@
 //! Formats identifiers, strings and bytes as SQL text.
 
-use std::fmt::Write as _;
-
 pub fn quote_identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
@@ -25,15 +23,16 @@ pub fn quote_string(value: &str) -> String {
 }
 
 pub fn upper_hex(bytes: &[u8]) -> String {
-    let mut all = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        let _ = write!(all, "{byte:02X}");
-    }
-    all
+    hex(bytes, b"0123456789ABCDEF")
 }
 
 pub fn lower_hex(bytes: &[u8]) -> String {
-    upper_hex(bytes).to_ascii_lowercase()
+    hex(bytes, b"0123456789abcdef")
+}
+
+fn hex(bytes: &[u8], digits: &[u8; 16]) -> String {
+    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    nibbles.map(|nibble| char::from(digits[usize::from(nibble)])).collect()
 }
 
 /// Interprets up to 8 bytes as a big-endian number, as for a hexadecimal literal.

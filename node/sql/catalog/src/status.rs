@@ -53,14 +53,13 @@ impl StatusCounter {
     /// Returns the `Com_…` status counter for a statement, based on its first words. `selects` is true for
     /// INSERT … SELECT and REPLACE … SELECT.
     pub fn for_statement(sql: &str, selects: bool) -> Option<Self> {
-        let words = first_words(sql);
-        let first = words.first()?.as_str();
         let known = |name: &str| Self::by_name(&format!("Com_{name}"));
+        let first = &*words_of(sql).next()?.to_ascii_lowercase();
         match first {
             "select" | "with" | "values" | "table" => return known("select"),
             "insert" | "replace" if selects => return known(&format!("{first}_select")),
             "insert" | "replace" | "update" | "delete" | "commit" => return known(first),
-            "start" if words.get(1)? == "transaction" => return known("begin"),
+            "start" if words_of(sql).nth(1)?.eq_ignore_ascii_case("transaction") => return known("begin"),
             "set" => return known("set_option"),
             "use" => return known("change_db"),
             "call" => return known("call_procedure"),
@@ -69,6 +68,7 @@ impl StatusCounter {
             "deallocate" => return known("dealloc_sql"),
             _ => {}
         }
+        let words = first_words(sql);
         // Skip modifiers between the significant keywords, such as UNIQUE, TEMPORARY and DEFINER.
         let counter_at = |at: usize| {
             let (word, next) = (&words[at], words.get(at + 1));
@@ -82,8 +82,8 @@ impl StatusCounter {
 /// The keywords that identify a statement type are within this many bytes of its start.
 const STATEMENT_PREFIX_BYTES: usize = 256;
 
-/// Returns a statement's first words, in lowercase and spelled as in the counter names.
-fn first_words<'s>(sql: &'s str) -> Vec<String> {
+/// Returns the words at the start of a statement, after its comments.
+fn words_of<'s>(sql: &'s str) -> impl Iterator<Item = &'s str> {
     let mut rest = sql.trim_start();
     let after_comment = |text: &'s str| match text.strip_prefix("/*") {
         Some(comment) => comment.split_once("*/"),
@@ -94,9 +94,12 @@ fn first_words<'s>(sql: &'s str) -> Vec<String> {
     }
     // Limit the scan, because the statement may contain megabytes of data.
     rest = &rest[..rest.floor_char_boundary(STATEMENT_PREFIX_BYTES)];
-    let words = rest.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_');
-    let words = words.filter(|word| !word.is_empty()).take(8).map(str::to_ascii_lowercase);
-    let mut words: Vec<String> = words.collect();
+    rest.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_').filter(|word| !word.is_empty())
+}
+
+/// Returns a statement's first words, in lowercase and spelled as in the counter names.
+fn first_words(sql: &str) -> Vec<String> {
+    let mut words: Vec<String> = words_of(sql).take(8).map(str::to_ascii_lowercase).collect();
     let begins = |at: usize, with: &str| words.get(at).is_some_and(|word| word == with);
     let (shows, shows_create) = (begins(0, "show"), begins(0, "show") && begins(1, "create"));
     for word in &mut words {

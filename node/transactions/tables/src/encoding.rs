@@ -307,7 +307,7 @@ impl Cell<'_> {
             Self::Null => Value::Null,
             Self::Int(v) => Value::Int(v),
             Self::Double(v) => Value::Double(v),
-            Self::Text(v) => Value::Text(String::from_utf8_lossy(v).into_owned()),
+            Self::Text(_) => self.text().map_or(Value::Null, |text| Value::Text(text.into_owned())),
             Self::Bytes(v) => Value::Bytes(v.to_vec()),
         }
     }

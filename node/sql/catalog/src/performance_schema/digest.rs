@@ -4,14 +4,14 @@
 //! The normalized text matches MySQL's exactly, because users and monitoring tools read it. The digest hash
 //! is computed from that text.
 
-use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use aws_lc_rs::digest::SHA256;
+use foldhash::HashMap;
 use node_sql_lexer::{Lexeme, LexemeKind, Lexer};
 use node_sql_parser::lexer::dialect;
 use node_sql_types::keywords::{FUNCTION_TOKENS, keywords};
-use node_sql_types::literals::upper_hex;
+use node_sql_types::literals::lower_hex;
 use node_sql_types::sql_mode::SqlMode;
 
 /// Maximum length of the digest text (`max_digest_length`).
@@ -114,13 +114,22 @@ enum DigestToken {
 }
 
 /// The digest text built so far, with each token's class and start offset.
-#[derive(Default)]
 struct DigestBuilder {
     text: String,
     tokens: Vec<(DigestToken, usize)>,
+    /// A reused buffer for the current word in uppercase.
+    upper: String,
 }
 
 impl DigestBuilder {
+    fn for_statement(sql: &str) -> Self {
+        let bytes = (2 * sql.len()).min(MAX_DIGEST_TEXT_BYTES);
+        Self {
+            text: String::with_capacity(bytes),
+            tokens: Vec::with_capacity(bytes / 4),
+            upper: String::new(),
+        }
+    }
     fn token_from_end(&self, before: usize) -> Option<DigestToken> {
         self.tokens.len().checked_sub(1 + before).map(|index| self.tokens[index].0)
     }
@@ -162,7 +171,7 @@ impl DigestBuilder {
         )
     }
     fn push_close_paren(&mut self) {
-        let (one, several, display) = match (self.token_from_end(0), self.token_from_end(1)) {
+        let (one, several, display, list) = match (self.token_from_end(0), self.token_from_end(1)) {
             (Some(DigestToken::Value | DigestToken::ValueList), Some(DigestToken::OpenParen))
                 if self.token_from_end(2) == Some(DigestToken::In) =>
             {
@@ -170,10 +179,10 @@ impl DigestBuilder {
                 return self.push(DigestToken::Other, "IN (...)");
             }
             (Some(DigestToken::Value), Some(DigestToken::OpenParen)) => {
-                (DigestToken::SingleValueRow, DigestToken::SingleValueRowList, "(?)")
+                (DigestToken::SingleValueRow, DigestToken::SingleValueRowList, "(?)", "(?) /* , ... */")
             }
             (Some(DigestToken::ValueList), Some(DigestToken::OpenParen)) => {
-                (DigestToken::Row, DigestToken::RowList, "(...)")
+                (DigestToken::Row, DigestToken::RowList, "(...)", "(...) /* , ... */")
             }
             _ => return self.push(DigestToken::Other, ")"),
         };
@@ -182,7 +191,7 @@ impl DigestBuilder {
             && self.token_from_end(1).is_some_and(|last| last == one || last == several)
         {
             self.pop_tokens(2);
-            return self.push(several, &format!("{display} /* , ... */"));
+            return self.push(several, list);
         }
         self.push(one, display);
     }
@@ -203,25 +212,28 @@ pub fn digest(sql: &str, mode: SqlMode) -> Digest {
         text.truncate(text.floor_char_boundary(MAX_DIGEST_TEXT_BYTES));
         text.push_str(" ...");
     }
-    let hash = upper_hex(aws_lc_rs::digest::digest(&SHA256, text.as_bytes()).as_ref()).to_lowercase().into();
+    let hash = lower_hex(aws_lc_rs::digest::digest(&SHA256, text.as_bytes()).as_ref()).into();
     Digest { text, hash }
 }
 
 fn normalize(sql: &str, mode: SqlMode) -> String {
-    let mut out = DigestBuilder::default();
-    // The previous keyword, in uppercase.
-    let mut before = String::new();
+    let mut out = DigestBuilder::for_statement(sql);
+    // The previous token, if it is a keyword or a dot.
+    let mut before = "";
     for Lexeme { kind, start, end } in Lexer::new(sql, dialect(mode)) {
         // Stop early, because long text is truncated anyway.
         if out.text.len() > 2 * MAX_DIGEST_TEXT_BYTES {
             break;
         }
-        let (written, mut word) = (&sql[start..end], String::new());
+        let (written, mut word) = (&sql[start..end], "");
         match kind {
             LexemeKind::Operator(";") => break,
-            LexemeKind::Word => word = push_word(&mut out, written, sql[end..].starts_with('('), &before),
+            LexemeKind::Word => word = push_word(&mut out, written, sql[end..].starts_with('('), before),
             LexemeKind::NamePart => push_identifier(&mut out, written),
-            LexemeKind::QuotedName => push_identifier(&mut out, &sql[start + 1..end - 1].replace("``", "`")),
+            LexemeKind::QuotedName => match &sql[start + 1..end - 1] {
+                name if name.contains('`') => push_identifier(&mut out, &name.replace("``", "`")),
+                name => push_identifier(&mut out, name),
+            },
             LexemeKind::String
             | LexemeKind::RadixString(_)
             | LexemeKind::Parameter
@@ -237,7 +249,7 @@ fn normalize(sql: &str, mode: SqlMode) -> String {
             LexemeKind::Operator(operator) => {
                 push_operator(&mut out, operator);
                 if operator == "." {
-                    word.push('.');
+                    word = ".";
                 }
             }
             LexemeKind::Invalid => out.push(DigestToken::Other, written),
@@ -256,24 +268,26 @@ fn normalize(sql: &str, mode: SqlMode) -> String {
 }
 
 fn push_identifier(out: &mut DigestBuilder, identifier: &str) {
-    out.push(DigestToken::Other, &format!("`{identifier}`"));
+    out.push_without_space("`");
+    out.text.extend([identifier, "` "]);
 }
 
-/// Appends an unquoted word to the digest text. Returns the word in uppercase if it is a keyword, and an
+/// Appends an unquoted word to the digest text. Returns its spelling there if it is a keyword, and an
 /// empty string otherwise.
-fn push_word(out: &mut DigestBuilder, word: &str, calls: bool, before: &str) -> String {
-    let upper = word.to_ascii_uppercase();
+fn push_word(out: &mut DigestBuilder, word: &str, calls: bool, before: &str) -> &'static str {
     if word.starts_with('_')
         && node_sql_types::collation::Collation::default_for_charset(&word[1..]).is_some()
     {
         out.push(DigestToken::Other, "(_charset)");
-        return String::new();
+        return "";
     }
+    word.clone_into(&mut out.upper);
+    out.upper.make_ascii_uppercase();
     let known =
-        DIGEST_KEYWORDS.get(upper.as_str()).filter(|(_, function)| before != "." && (calls || !function));
+        DIGEST_KEYWORDS.get(out.upper.as_str()).filter(|(_, function)| before != "." && (calls || !function));
     let Some((canonical, _)) = known else {
         push_identifier(out, word);
-        return String::new();
+        return "";
     };
     match *canonical {
         "NULL" => out.push_null(before),
@@ -281,7 +295,7 @@ fn push_word(out: &mut DigestBuilder, word: &str, calls: bool, before: &str) -> 
         word if KEYWORDS_BEFORE_UNARY_SIGN.contains(&word) => out.push(DigestToken::BeforeOperand, word),
         word => out.push(DigestToken::Other, word),
     }
-    upper
+    canonical
 }
 
 fn push_operator(out: &mut DigestBuilder, operator: &str) {

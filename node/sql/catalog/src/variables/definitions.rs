@@ -172,9 +172,9 @@ pub(super) fn all() -> &'static [VariableDef] {
 
 /// Looks up a variable by name or alias. Fails with error 1193 if it is unknown.
 pub(super) fn definition(name: &str) -> SqlResult<&'static VariableDef> {
-    let name = name.to_ascii_lowercase();
-    let at = VARIABLE_DEFS.binary_search_by(|known| known.name.cmp(&name));
-    let variable = &VARIABLE_DEFS[at.map_err(|_| SqlError::unknown_variable(&name))?];
+    let find = |name: &str| VARIABLE_DEFS.binary_search_by(|known| known.name.cmp(name));
+    let at = find(name).or_else(|_| find(&name.to_ascii_lowercase()));
+    let variable = &VARIABLE_DEFS[at.map_err(|_| SqlError::unknown_variable(&name.to_ascii_lowercase()))?];
     variable.alias_of.map_or(Ok(variable), definition)
 }
 
