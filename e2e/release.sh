@@ -5,7 +5,7 @@
 # from the registry. It needs root on Debian, and micromamba.
 #
 # GitHub is replaced by a directory behind an HTTP server. The other architecture's files are empty stand-ins, and
-# those of macOS are missing, as after a failure there.
+# those of macOS are missing at first, as after a failure there.
 set -euo pipefail
 checkout=$(cd "$(dirname "$0")/.." && pwd)
 cluster=$checkout/e2e/cluster/cluster.sh
@@ -82,7 +82,11 @@ start_servers() {
   cat >stand-ins/gh <<X
 #!/bin/bash -e
 directory=$work/site/owner/borealis/releases/download/\$3
-[ "\$1 \$2" = "release create" ] && [ ! -e "\$directory" ] || exit 1
+case "\$1 \$2" in
+  "release create") [ ! -e "\$directory" ] ;;
+  "release view" | "release upload" | "release edit") [ -e "\$directory" ] ;;
+  *) false ;;
+esac
 mkdir -p "\$directory"
 for argument; do
   case \$argument in */notes.md) cp "\$argument" "$work" ;; /*) cp "\$argument" "\$directory" ;; esac
@@ -113,6 +117,15 @@ check_publication() {
   require_equal "$(cd "$files" && sha256sum --check SHA256SUMS | grep -c OK)" "$(($(find "$files" -type f | wc -l) - 1))" \
     "each file of the release has its checksum"
   require_equal "$(grep -c 'no files for macOS' notes.md)" 1 "the notes say that macOS is missing"
+
+  local digest mac=borealis-$version-darwin-arm64.tar.gz
+  digest=$(crane digest "$image/charts/aurora-cluster:$version")
+  mkdir builds/darwin-arm64
+  (cd builds/darwin-arm64 && touch "$mac" && sha256sum "$mac" >SHA256SUMS)
+  publish "$token"
+  require_equal "$(cd "$files" && sha256sum --check SHA256SUMS | grep -c "$mac: OK") $(grep -c 'no files for macOS' notes.md)" \
+    "1 0" "a second run adds the files for macOS"
+  require_equal "$(crane digest "$image/charts/aurora-cluster:$version")" "$digest" "it leaves the registry as it is"
 }
 
 # Runs the command that the release notes give for a subject.

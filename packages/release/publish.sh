@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # usage: packages/release/publish.sh REPOSITORY_URL IMAGE_REPOSITORY BUILDS
 # The last step of a release. BUILDS has the directories of build.sh; only that of macOS may be missing. Pushes the
-# image and the Helm charts, and then creates the release with `gh`. After a failure, you can run it again.
+# image and the Helm charts, and then creates the release with `gh`. After a failure, you can run it again. If the
+# release exists, only its files and notes are replaced, which adds those of macOS.
 # REGISTRY_USER and REGISTRY_TOKEN log in to the registry. It needs crane and Helm, or micromamba.
 set -euo pipefail
 url=${1:?name the address of the repository} image=${2:?name the repository of the image}
@@ -78,6 +79,11 @@ X
 
 collect_files
 print_notes >"$work/notes.md"
+if gh release view "v$version" --repo "$url" >/dev/null 2>&1; then
+  gh release upload "v$version" --repo "$url" --clobber "$files"/*
+  gh release edit "v$version" --repo "$url" --notes-file "$work/notes.md"
+  exit
+fi
 # The credentials are deleted with the other temporary files.
 export DOCKER_CONFIG=$work/docker HELM_REGISTRY_CONFIG=$work/docker/config.json
 crane auth login "${image%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
