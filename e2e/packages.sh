@@ -7,10 +7,10 @@ packages=$(cd "$1" && pwd)
 checkout=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-command -v mmdebstrap >/dev/null || {
+if ! command -v mmdebstrap >/dev/null || [ ! -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
   apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends mmdebstrap >/dev/null
-}
+  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends mmdebstrap debian-archive-keyring >/dev/null
+fi
 (cd "$packages" && sha256sum --quiet --check SHA256SUMS)
 mmdebstrap --quiet --variant=minbase --include=default-mysql-client bookworm "$work/root.tar"
 # The new Debian installs without a network. Its own Python is too old for the wheel, so it gets that of conda-forge.
