@@ -28,7 +28,6 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 use clap_complete::Shell;
 use mimalloc::MiMalloc;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::{Arguments, NodeCommand};
 use crate::immediate_exit::exit_on_sigquit;
@@ -47,7 +46,7 @@ pub fn main() -> ExitCode {
         eprintln!("borealis-node: {error}");
         return ExitCode::from(2);
     }
-    raise_open_file_limit();
+    node_os::file::raise_open_file_limit();
     memory::start_purge_thread();
     let result = match arguments.command {
         NodeCommand::Storage(args) => role::run(exit_on_sigquit(storage::run(*args))),
@@ -93,12 +92,4 @@ fn print_completion_script(shell: Shell) -> Result<(), NodeRoleError> {
         }
         Ok(()) | Err(_) => Ok(()),
     }
-}
-
-/// Raises the soft limit on open files to the hard limit. Each client connection needs a descriptor, and many
-/// systems default to 1,024. The playground's children inherit the limit.
-fn raise_open_file_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    // If this fails, the existing limit is still enough for a small cluster.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }

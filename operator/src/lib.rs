@@ -144,6 +144,7 @@ pub const BINARY_NAMES: [&str; 2] = ["borealis-operator", kubectl::PLUGIN_NAME];
 
 /// Runs the kubectl plugin if the binary was invoked under the plugin's name, and the operator otherwise.
 pub fn main() -> ExitCode {
+    node_os::file::raise_open_file_limit();
     let called = std::env::args_os().next().unwrap_or_default();
     let called = std::path::Path::new(&called).file_stem().unwrap_or_default();
     if called == kubectl::PLUGIN_NAME { kubectl::run() } else { run_operator() }

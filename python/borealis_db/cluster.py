@@ -84,7 +84,8 @@ class Cluster:
         return {
             name: self.environment.get(name)
             for name in names
-            if self.environment.get(name) != self._inherited.get(name)
+            # On macOS, `run` kills every process that has its marker variable.
+            if self.environment.get(name) != self._inherited.get(name) and not name.startswith("BOREALIS_RUN_")
         }
 
     def playground(self, *arguments: str) -> str:

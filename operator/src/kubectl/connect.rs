@@ -51,7 +51,7 @@ pub(super) fn open_console(
     let services: Value = system.get_json(&["get", "services", "-l", label])?;
     let service = list_items(&services).find_map(|service| service["metadata"]["name"].as_str());
     let service = service.ok_or_else(|| PluginError::NoConsole { operator: operator.to_owned() })?;
-    let (listener, port) = kubectl.block_on(bind(port))?;
+    let (listener, port) = kubectl.block_on(async { bind(port) })?;
     let mut tunnel = kubectl.block_on(Tunnel::open(&system, &format!("service/{service}"), CONSOLE_PORT))?;
     let interrupts = Interrupts::listen(kubectl)?;
     let (namespace, name) =

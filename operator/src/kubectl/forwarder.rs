@@ -12,6 +12,7 @@ use std::time::Duration;
 use crds::names::ANNOTATION_RESUME;
 use futures::future::join_all;
 use node_api::MYSQL_PORT;
+use node_os::socket::listen_exclusively_in_runtime;
 use parking_lot::Mutex;
 use tokio::io::{self, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -56,9 +57,9 @@ pub(super) struct Forwarder {
 }
 
 /// Listens on a port of 127.0.0.1, or on a free port if `port` is 0. Returns the listener and its port.
-pub(super) async fn bind(port: u16) -> Result<(TcpListener, u16), PluginError> {
+pub(super) fn bind(port: u16) -> Result<(TcpListener, u16), PluginError> {
     let failed = |source| PluginError::Listen { port, source };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
+    let listener = listen_exclusively_in_runtime((Ipv4Addr::LOCALHOST, port).into()).map_err(failed)?;
     let port = listener.local_addr().map_err(failed)?.port();
     Ok((listener, port))
 }

@@ -87,7 +87,7 @@ async fn forward_services(
     let mut ports = first_port..=u16::MAX;
     for _ in services {
         let port = ports.next().ok_or(PluginError::PortRange { first_port, count: services.len() })?;
-        listeners.push(bind(if first_port == 0 { 0 } else { port }).await?);
+        listeners.push(bind(if first_port == 0 { 0 } else { port })?);
     }
     let forwarder = Forwarder::start(kubectl, cluster, StaleConnections::Keep).await?;
     let mut routes = forwarder.routes.clone();

@@ -74,7 +74,7 @@ fn forward_endpoints(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<Endpo
         let (forwarder, mut addresses) =
             (Forwarder::start(kubectl, cluster_name(cluster), StaleConnections::Keep).await?, Vec::new());
         for (_, service) in built_in_endpoints(cluster) {
-            let (listener, port) = bind(0).await?;
+            let (listener, port) = bind(0)?;
             // Connections fail during the faults, and the test reports those that matter.
             forwarder.serve(listener, &service, |_| {});
             addresses.push(Address { host: Ipv4Addr::LOCALHOST.to_string(), port });

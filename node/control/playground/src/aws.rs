@@ -9,7 +9,7 @@ mod deployments;
 mod platform;
 mod runner;
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
@@ -51,7 +51,7 @@ pub(crate) fn up(
     let api_dir = layout.aws_api_dir();
     let dir_lock = api_dir.create_and_lock()?;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let listener = match TcpListener::bind(address) {
+    let listener = match node_os::socket::listen_exclusively(address) {
         Ok(listener) => listener,
         Err(error) => {
             if !api_dir.root().join(METADATA_FILE).exists() {

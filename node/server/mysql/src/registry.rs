@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_error_codes::{ER_CLIENT_INTERACTION_TIMEOUT, ER_SERVER_SHUTDOWN};
 use node_locks::{Condvar, Mutex};
-use node_os::socket::is_disconnected;
+use node_os::socket::{is_disconnected, shut_down};
 
 use crate::error::MysqlError;
 use crate::handler::{Handler, Interrupt};
@@ -142,7 +142,7 @@ impl Drop for ConnectionEntry {
         // The process that handed off the connection also holds the socket, so closing our descriptor is not
         // enough.
         if self.pipe.is_some() {
-            let _ = self.socket.shutdown(Shutdown::Both);
+            shut_down(&self.socket);
         }
     }
 }
@@ -230,7 +230,11 @@ impl ConnectionEntry {
             inner.interrupt();
         }
         let silent = reason == CloseReason::Killed && !own;
-        let _ = self.socket.shutdown(if silent { Shutdown::Both } else { Shutdown::Read });
+        if silent {
+            shut_down(&self.socket);
+        } else {
+            let _ = self.socket.shutdown(Shutdown::Read);
+        }
     }
     fn process_info(&self, now: Instant) -> ProcessInfo {
         let inner = self.inner.lock();
@@ -389,7 +393,7 @@ impl ConnectionRegistry {
     /// Shuts down all sockets, for clients that do not read their responses.
     pub(crate) fn shutdown_sockets(&self) {
         for entry in self.snapshot() {
-            let _ = entry.socket.shutdown(Shutdown::Both);
+            shut_down(&entry.socket);
         }
     }
     /// Refuses all further connections.

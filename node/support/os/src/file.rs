@@ -1,4 +1,4 @@
-//! Makes files durable.
+//! Makes files durable, and allows many open ones.
 //!
 //! On macOS, `fsync` and `O_DSYNC` hand the data to the drive, which may keep it in its cache. Only `F_FULLFSYNC`
 //! flushes that cache, and the standard library uses it for `sync_all` and `sync_data`. It is slow, so a process whose
@@ -10,6 +10,8 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::LazyLock;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Is set in the environment of a process whose files are of no use after a power loss.
 pub const TEMPORARY_DATA_VARIABLE: &str = "BOREALIS_TEMPORARY_DATA";
@@ -56,4 +58,12 @@ pub fn bypass_page_cache(file: &File) {
         target_os = "linux" => { _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed); }
         _ => { _ = rustix::fs::fcntl_nocache(file, true); }
     }
+}
+
+/// Raises the soft limit on open files to the hard limit, also for child processes. Each client connection needs
+/// descriptors, and the usual limit is 1,024 on Linux and 256 on macOS.
+pub fn raise_open_file_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    // If this fails, the existing limit is still enough for a small cluster.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
 use std::time::Duration;
@@ -24,6 +24,13 @@ pub fn listen_exclusively(address: SocketAddr) -> io::Result<TcpListener> {
         return Err(Errno::ADDRINUSE.into());
     }
     TcpListener::bind(address)
+}
+
+/// Like [`listen_exclusively`], for the current runtime.
+pub fn listen_exclusively_in_runtime(address: SocketAddr) -> io::Result<tokio::net::TcpListener> {
+    let listener = listen_exclusively(address)?;
+    listener.set_nonblocking(true)?;
+    tokio::net::TcpListener::from_std(listener)
 }
 
 fn is_overlapping_address_in_use(address: SocketAddr) -> bool {
@@ -62,6 +69,14 @@ pub fn set_read_timeout(socket: &TcpStream, timeout: Duration) -> io::Result<()>
     match socket.set_read_timeout(Some(timeout)) {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(()),
         result => result,
+    }
+}
+
+/// Ends both directions of a connection. On macOS, `Shutdown::Both` does nothing once reading has ended.
+pub fn shut_down(socket: &TcpStream) {
+    for direction in [Shutdown::Write, Shutdown::Read] {
+        // The direction may have ended already.
+        let _ = socket.shutdown(direction);
     }
 }
 

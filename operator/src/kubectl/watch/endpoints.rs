@@ -81,7 +81,7 @@ pub(super) async fn open_endpoints(
             Some(running) => running,
             None => forwarder.insert(Forwarder::start(kubectl, cluster, StaleConnections::Close).await?),
         };
-        let (listener, port) = bind(0).await?;
+        let (listener, port) = bind(0)?;
         // The client reports failed connections itself.
         forwarder.serve(listener, service, |_| {});
         endpoints.push(LocalEndpoint { service: service.clone(), port, direct_relay: None });

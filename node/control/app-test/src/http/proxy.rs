@@ -19,8 +19,8 @@ use hyper::Method;
 use hyper::header::{CONNECTION, CONTENT_TYPE, EXPECT, HeaderName, UPGRADE};
 use node_locks::Mutex;
 use tokio::io::{AsyncRead, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -407,7 +407,7 @@ impl Proxy {
             .thread_name("proxy")
             .enable_all()
             .build()?;
-        let listener = runtime.block_on(TcpListener::bind(address))?;
+        let listener = runtime.block_on(async { node_os::socket::listen_exclusively_in_runtime(address) })?;
         let shared = Arc::new(Shared {
             server,
             arrivals: Mutex::default(),
