@@ -22,7 +22,7 @@ if [ ! -x "$place/borealis-node" ]; then
   cp -R "$root"/{.cargo,rust-toolchain.toml} "$place/source"
   [ ! -d "$built" ] || cp -a "$built/build" "$place/target/debug"
   (cd "$place/source" && CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=$place/target \
-    cargo build --quiet --workspace --bin borealis-node --bin borealis-operator)
+    cargo build --quiet --workspace --bins)
   mv "$place"/target/debug/borealis-{operator,node} "$place/"
   rm -rf "$place/source" "$place/target"
 fi
