@@ -31,8 +31,11 @@ impl SocketDir {
     pub(crate) fn create(layout: &DataDir) -> io::Result<Self> {
         let link = layout.run_dir().join(LINK);
         Self::remove_stale(layout);
-        let private = Permissions::from_mode(0o700);
-        let dir = tempfile::Builder::new().prefix("borealis-sockets-").permissions(private).tempdir()?;
+        let mut builder = tempfile::Builder::new();
+        builder.prefix("borealis-sockets-").permissions(Permissions::from_mode(0o700));
+        // A container with a read-only root file system can still write to /dev/shm.
+        let dir =
+            builder.tempdir().or_else(|error| builder.tempdir_in(node_os::host::MEMORY_DIR.ok_or(error)?))?;
         symlink(layout.root(), dir.path().join(BACK_LINK))?;
         symlink(dir.path(), &link)?;
         Ok(Self { dir, link })
