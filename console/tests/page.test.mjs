@@ -357,12 +357,11 @@ describe("single-master", () => {
 
   test("it paints its picture", { skip: !process.env.PICTURE }, async () => {
     const page = await cluster.open({ viewport: { width: 1180, height: 1240 } });
-    await learn(page, "The writer fails", async () => {
-      const { y, height } = await page.locator("#controls").boundingBox();
-      const clip = { x: 0, y: 0, width: 1180, height: y + height + 16 + (await page.evaluate(() => scrollY)) };
-      await page.evaluate(() => scrollTo(0, 0));
-      await page.screenshot({ path: process.env.PICTURE, fullPage: true, clip });
-    });
+    await cluster.play("break", "isolate", "writer", "--for", "5m");
+    await showsHealth(page, health, /^Degraded.* 2 of 3 instances/);
+    const { y, height } = await page.locator("#controls").boundingBox();
+    await page.screenshot({ path: process.env.PICTURE, clip: { x: 0, y: 0, width: 1180, height: y + height + 12 } });
+    await recoverAll(page);
     await page.close();
   });
 
