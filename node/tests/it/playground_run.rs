@@ -150,6 +150,13 @@ fn connect(url: &str) -> Conn {
 }
 
 #[test]
+fn the_only_storage_node_cannot_lose_its_disk() {
+    let script = r#""$NODE" playground lose-disk shop-storage-0"#;
+    let (code, _, errors) = RunFixture::new(1).finish(&[], &["sh", "-c", script]);
+    assert!(code != 0 && errors.contains("shop-storage-0 has the only copy of the data"), "{code}: {errors}");
+}
+
+#[test]
 fn program_starts_with_the_initial_data_on_the_writer_and_the_replica() {
     if !are_installed(&["mysql"]) {
         return;

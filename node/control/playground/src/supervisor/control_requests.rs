@@ -189,10 +189,17 @@ impl Supervisor {
     }
 
     fn lose_disk(&mut self, index: usize) -> Option<ControlResponse> {
+        let nodes = self.setup.processes.iter().filter(|one| one.component == Component::Storage).count();
         let node_process = &mut self.setup.processes[index];
         if node_process.component != Component::Storage {
             return Some(ControlResponse::Rejected(format!(
                 "{} is not a storage node: only a storage node can lose its disk",
+                node_process.name
+            )));
+        }
+        if nodes == 1 {
+            return Some(ControlResponse::Rejected(format!(
+                "{} has the only copy of the data; pass a manifest to get more storage nodes",
                 node_process.name
             )));
         }
