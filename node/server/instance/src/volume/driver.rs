@@ -458,7 +458,9 @@ impl VolumeDriver {
                 let catalog = self.engine.catalog_version();
                 self.engine.apply(&items);
                 self.shared.traces.record_applied(&items);
-                if self.shared.realism.batches_feed() && self.machine.writer_slot().is_none() {
+                let is_replica =
+                    self.mode == ClusterMode::SingleMaster && self.machine.writer_slot().is_none();
+                if is_replica && self.shared.realism.batches_feed() {
                     self.shared.runtime.poll_if_busy();
                 }
                 if self.engine.catalog_version() != catalog {

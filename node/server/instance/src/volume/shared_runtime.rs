@@ -4,8 +4,8 @@
 //! session. While one session commits often and alone, that session runs the tasks itself until its commit is decided. The
 //! `volume` thread must not wait for the sockets meanwhile, so it only *polls* them at short intervals.
 //!
-//! Invariant: whatever the sessions do, the tasks run at least once in each [`POLL_INTERVAL`]. The fields here decide only
-//! who runs them, so a race between their updates costs at most that time.
+//! Invariant: at least once in each [`POLL_INTERVAL`], the `volume` thread runs the tasks or a session is running them.
+//! The fields here decide only who does, so a race between their updates costs at most that time.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};
