@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::is_like_prefix_char;
+use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
 use node_sql_types::temporal::{
     AllowedZeroDates, DateTime, MAX_TIME_MICROS, format_time, pad_date_number, parse_datetime, parse_time,
@@ -113,6 +114,23 @@ pub struct ResolvedParameters<'v> {
     pub bindings: Vec<ParameterBinding>,
     /// If the statement must be prepared again: the type of each value, or `None` for NULL.
     pub new_types: Option<Vec<Option<ParameterType>>>,
+}
+
+impl ResolvedParameters<'_> {
+    /// Checks the values that are a LIMIT or an OFFSET. SQLite would read a negative one as no limit, and refuse one
+    /// that does not fit a signed integer.
+    pub fn check_limits(&mut self, limits: &[usize]) -> SqlResult<()> {
+        for &at in limits {
+            let number = self.values.get(at).map_or(0.0, |value| parse_leading_double(&value.text()));
+            if number < 0.0 {
+                return Err(SqlError::value_out_of_range("unsigned integer", "EXECUTE"));
+            }
+            if number >= i64::MAX as f64 {
+                self.values.to_mut()[at] = Value::Int(i64::MAX);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The result of checking a value against its context, regardless of the other parameters.

@@ -386,6 +386,8 @@ pub struct StatementPlan {
     pub cacheable: bool,
     /// The context of each `?` placeholder.
     pub parameter_contexts: Vec<ParameterContext>,
+    /// The placeholders that are a LIMIT or an OFFSET.
+    pub limit_parameters: Vec<usize>,
     /// Warnings raised during translation.
     pub warnings: Vec<SqlError>,
     pub facts: StatementFacts,

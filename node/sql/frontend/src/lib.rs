@@ -108,6 +108,7 @@ fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementP
         parameter_count: parameters,
         cacheable,
         parameter_contexts,
+        limit_parameters: binder.parameters.limits,
         warnings,
         facts,
     })
@@ -157,6 +158,7 @@ fn parse_and_bind_program_statement(
         parameter_count: parameters,
         cacheable,
         parameter_contexts: Vec::new(),
+        limit_parameters: Vec::new(),
         warnings: Vec::new(),
         facts,
     })

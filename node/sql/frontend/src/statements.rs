@@ -405,6 +405,7 @@ impl Binder<'_> {
         };
         let page =
             LimitOffset { count: bind(&limit.count)?, offset: limit.offset.as_ref().map(bind).transpose()? };
+        self.parameters.note_limit(&limit);
         self.input.page = matches!(query.body, QueryBody::Select(_)).then_some(limit);
         Ok((Some(page), None))
     }

@@ -174,7 +174,7 @@ pub(super) fn all() -> &'static [VariableDef] {
 pub(super) fn definition(name: &str) -> SqlResult<&'static VariableDef> {
     let find = |name: &str| VARIABLE_DEFS.binary_search_by(|known| known.name.cmp(name));
     let at = find(name).or_else(|_| find(&name.to_ascii_lowercase()));
-    let variable = &VARIABLE_DEFS[at.map_err(|_| SqlError::unknown_variable(&name.to_ascii_lowercase()))?];
+    let variable = &VARIABLE_DEFS[at.map_err(|_| SqlError::unknown_variable(name.to_ascii_lowercase()))?];
     variable.alias_of.map_or(Ok(variable), definition)
 }
 

@@ -175,7 +175,8 @@ impl Session {
             .retained
             .map_or_else(|| values.forwarded_contexts.to_vec(), |retained| retained.get(version));
         let contexts = if kept.is_empty() { &plan.translated.parameter_contexts } else { &kept };
-        let resolved = converter.resolve(contexts, values.parameters, values.declared_types);
+        let mut resolved = converter.resolve(contexts, values.parameters, values.declared_types);
+        resolved.check_limits(&plan.translated.limit_parameters)?;
         let typed = self.plan_for_parameter_types(sql, &plan, &resolved.bindings)?;
         let typed = typed.as_deref().unwrap_or(&plan.translated);
         if let (Some(retained), Some(types)) = (values.retained, &resolved.new_types) {

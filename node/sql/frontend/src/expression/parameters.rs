@@ -5,7 +5,7 @@
 
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
 use node_sql_functions::ParameterRule;
-use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Limit};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::error::SqlResult;
@@ -23,6 +23,8 @@ use crate::sql::{Sql, sql};
 #[derive(Default)]
 pub(crate) struct ParameterInference {
     pub(crate) contexts: Vec<ParameterContext>,
+    /// The parameters that are a LIMIT or an OFFSET.
+    pub(crate) limits: Vec<usize>,
     /// Operands that were bound early to find their types, by their addresses in the syntax tree.
     early_operands: Vec<(*const Expr, TypedExpr)>,
 }
@@ -31,6 +33,14 @@ impl ParameterInference {
     pub(super) fn take_early_operand(&mut self, expr: &Expr) -> Option<TypedExpr> {
         let position = self.early_operands.iter().position(|(operand, _)| std::ptr::eq(*operand, expr))?;
         Some(self.early_operands.remove(position).1)
+    }
+
+    pub(crate) fn note_limit(&mut self, limit: &Limit) {
+        for number in std::iter::once(&limit.count).chain(&limit.offset) {
+            if let ExprKind::Param(number) = number.kind {
+                self.limits.push(number);
+            }
+        }
     }
 
     /// Sets the context of a parameter, unless an enclosing expression has done so.

@@ -298,6 +298,7 @@ impl Binder<'_> {
     pub(crate) fn bind_limit(&mut self, limit: Option<&Limit>) -> SqlResult<LimitClause> {
         let Some(limit) = limit else { return Ok(LimitClause::default()) };
         self.output.has_limit = true;
+        self.parameters.note_limit(limit);
         let mut number = |expr: &Expr| -> SqlResult<Sql> {
             let value = match &expr.kind {
                 ExprKind::Int(n) => {

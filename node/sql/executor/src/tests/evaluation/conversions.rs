@@ -175,6 +175,34 @@ fn binary_parameter_is_compared_in_the_collation_of_a_text_column() {
 }
 
 #[test]
+fn bound_limit_is_an_unsigned_integer() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (n INT PRIMARY KEY); INSERT INTO t VALUES (1), (2), (3)");
+    for (sql, rows_at_largest) in [
+        ("SELECT n FROM t ORDER BY n LIMIT ?", 3),
+        ("SELECT n FROM t ORDER BY n LIMIT 1, ?", 2),
+        ("SELECT n FROM t ORDER BY n LIMIT 2 OFFSET ?", 0),
+        ("SELECT SQL_CALC_FOUND_ROWS n FROM t LIMIT ?", 3),
+        ("SELECT * FROM (SELECT n FROM t LIMIT ?) d", 3),
+        ("SELECT n FROM t UNION SELECT 4 LIMIT ?", 4),
+        ("UPDATE t SET n = n + 3 LIMIT ?", 0),
+        ("DELETE FROM t LIMIT ?", 0),
+    ] {
+        for negative in [Value::Int(-1), "-1".into(), Value::Double(-1.0)] {
+            let code = client.execute(sql, &[negative]).err().map(|error| error.code);
+            assert_eq!(code, Some(1690), "{sql}");
+        }
+        assert_eq!(client.rows("SELECT COUNT(*) FROM t"), "3", "{sql}");
+        assert_eq!(
+            client.execute(sql, &[Value::UInt(u64::MAX)]).expect(sql).rows.len(),
+            rows_at_largest,
+            "{sql}"
+        );
+    }
+    assert_eq!(client.rows("SELECT COUNT(*) FROM t"), "0");
+}
+
+#[test]
 fn parameter_that_keeps_its_own_type_does_not_retype_the_others() {
     let mut client = TestServer::new().client();
     client.run("CREATE TABLE t (ms DATETIME(3)); INSERT INTO t VALUES ('2024-01-15 10:20:30.25')");
