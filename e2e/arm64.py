@@ -26,6 +26,7 @@ NODE = Path(sys.argv[1])
 RELEASED = ROOT / "node/tests/released"
 STORED = (RELEASED / "stored.yaml").read_text()
 FAILOVER_SECONDS = 60
+ATTEMPTS = 3
 
 
 def require_equal(found: str, expected: str, subject: str) -> None:
@@ -89,6 +90,18 @@ def strip_auto_increment(output: bytes) -> str:
     return re.sub(r"AUTO_INCREMENT=\d+", "AUTO_INCREMENT=", output.decode(errors="backslashreplace"))
 
 
+def run_queries(playground: Playground, queries: bytes) -> bytes:
+    """On a busy host, an emulated writer can miss its lease, which closes the connection. The queries are then repeated."""
+    client = playground.command_line("connect", "--", "--force", "--default-character-set=utf8mb4")
+    for _ in range(ATTEMPTS):
+        query_when_ready(playground, "cluster", "DO 0")
+        result = subprocess.run(client, input=queries, capture_output=True, timeout=600, check=False)
+        sys.stderr.buffer.write(result.stderr)
+        if not re.search(rb"^ERROR (2002|2006|2013) ", result.stderr, re.MULTILINE):
+            return result.stdout
+    sys.exit(f"FAIL  the connection was lost in {ATTEMPTS} attempts")
+
+
 def check_released_data() -> None:
     releases = sorted(path.stem for path in RELEASED.glob("*.answers"))
     files = [(release, file) for release in releases for file in sorted(RELEASED.glob(f"{release}.*.xz"))]
@@ -96,9 +109,7 @@ def check_released_data() -> None:
         sys.exit(f"FAIL  {RELEASED} has no data")
     for release, file in files:
         with open_released(file) as playground:
-            client = playground.command_line("connect", "--", "--force", "--default-character-set=utf8mb4")
-            queries = (RELEASED / f"{release}.ask.sql").read_bytes()
-            output = subprocess.run(client, input=queries, stdout=subprocess.PIPE, timeout=600, check=False).stdout
+            output = run_queries(playground, (RELEASED / f"{release}.ask.sql").read_bytes())
         expected = strip_auto_increment((RELEASED / f"{release}.answers").read_bytes())
         require_equal(strip_auto_increment(output), expected, f"{file.name} gives the results of its release")
 
