@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parents[2]
 THROUGHPUT, PLAYGROUND = "bench/results.md", "bench/failover.md"
 KUBERNETES, COMPATIBILITY = "docs/internals/failover-results.md", "docs/internals/compatibility-results.md"
+EIGHT_CLIENTS = "bench/results-8.md"
 BUILD_TIMES = "docs/reference/benchmarks.md"
 FIGURE = re.compile(r"\w*\d(?:[.,]?\w)*")
 MEASURED_QUANTITY = re.compile(r"\d ?(%|(ms|s|seconds|min|minutes)\b)")
@@ -49,6 +50,7 @@ def backed_figures() -> dict[str, list[str]]:
         "| Median pause": cell(PLAYGROUND, "multi-master", "p50") + cell(PLAYGROUND, "galera", "p50"),
         "| Multi-master write throughput": cell(THROUGHPUT, "geometric mean", "multi-master / galera-sync", count=3),
         "| The same, relative": cell(THROUGHPUT, "geometric mean", "multi-master / mariadb"),
+        "| With three storage": cell(EIGHT_CLIENTS, "geometric mean of", "multi-master-small / galera-sync", count=3),
         "| Django's tests": cell(COMPATIBILITY, "Django", "Same result as MySQL", count=2),
         "| Statements of MariaDB's": cell(COMPATIBILITY, "MariaDB's own test suite", "Share"),
     }

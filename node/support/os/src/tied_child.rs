@@ -56,7 +56,7 @@ fn watchdog_input() -> io::Result<OwnedFd> {
         Some(watchdog) => watchdog,
         None => {
             let mut command = Command::new(crate::host::current_binary()?);
-            // Whoever kills this process by its group or its environment must miss the watchdog.
+            // A kill of this process by its group or its environment must miss the watchdog.
             command
                 .arg0("borealis-node")
                 .arg(WATCHDOG_ARGUMENT)

@@ -1,6 +1,7 @@
 //! Binding of queries and of the clauses of SELECT.
 
 mod items;
+mod limit;
 mod merged_writes;
 mod order;
 mod rollup;
@@ -8,13 +9,14 @@ mod rollup_windows;
 mod side_effects;
 mod union;
 
-use node_sql_parser::ast::{Expr, ExprKind, Limit, LockingClause, Query, QueryBody, Select, TableRef};
+use node_sql_parser::ast::{Expr, ExprKind, LockingClause, Query, QueryBody, Select, TableRef};
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
+use node_sql_types::types::{ColumnMeta, ColumnType, IntKind};
 
+use self::limit::LimitClause;
 use self::side_effects::EvaluatedRows;
 use super::or_factoring::factor_disjunctions;
 use crate::binder::{Binder, ViewBaseTableMapping};
@@ -101,23 +103,6 @@ pub(crate) struct RecursiveMember<'a> {
     pub(crate) cte_name: &'a str,
     /// The CTE's columns, as determined by its anchor.
     pub(crate) columns: &'a [ColumnMeta],
-}
-
-#[derive(Default)]
-pub(crate) struct LimitClause {
-    count: Option<Sql>,
-    offset: Option<Sql>,
-}
-
-impl LimitClause {
-    /// Returns ` LIMIT count OFFSET offset`, or nothing if there is no limit.
-    pub(crate) fn clause(&self) -> Sql {
-        match (&self.count, &self.offset) {
-            (None, _) => Sql::default(),
-            (Some(count), None) => sql!(" LIMIT {}", count),
-            (Some(count), Some(offset)) => sql!(" LIMIT {} OFFSET {}", count, offset),
-        }
-    }
 }
 
 /// The bound clauses of a SELECT, except for the select list.
@@ -293,39 +278,6 @@ impl Binder<'_> {
         }
         let selected = self.bind_query_body(&query.body, false, SelectOptions::default())?;
         self.bind_outer_order_and_limit(selected, query)
-    }
-
-    pub(crate) fn bind_limit(&mut self, limit: Option<&Limit>) -> SqlResult<LimitClause> {
-        let Some(limit) = limit else { return Ok(LimitClause::default()) };
-        self.output.has_limit = true;
-        self.parameters.note_limit(limit);
-        let mut number = |expr: &Expr| -> SqlResult<Sql> {
-            let value = match &expr.kind {
-                ExprKind::Int(n) => {
-                    let n = i64::try_from(*n).unwrap_or(i64::MAX);
-                    TypedExpr::literal(Value::Int(n), ColumnType::BIGINT)
-                }
-                ExprKind::Column { qualifier, name }
-                    if self.find_local_variable(qualifier, name).is_none() =>
-                {
-                    return Err(SqlError::undeclared_variable(name));
-                }
-                ExprKind::Param(number) => self.unconverted_parameter(*number),
-                _ => self.bind_expr(expr)?,
-            };
-            let sql = value.sql();
-            // LIMIT takes a number, a parameter or a local variable. A parameter or variable may be NULL.
-            if !sql.is_single_bind() {
-                return Err(SqlError::syntax(&self.source_text(expr), 1));
-            }
-            Ok(if value.is_literal() { sql } else { sql!("ifnull({},0)", sql) })
-        };
-        let count = Some(match &limit.count.kind {
-            // SQLite's planner sees a limit only in the text.
-            ExprKind::Int(n) => Sql::from(i64::try_from(*n).unwrap_or(i64::MAX)),
-            _ => number(&limit.count)?,
-        });
-        Ok(LimitClause { count, offset: limit.offset.as_ref().map(number).transpose()? })
     }
 
     pub(crate) fn bind_select(
@@ -734,7 +686,7 @@ impl BoundClauses {
 
     /// Returns whether MySQL could merge this query into an outer query.
     fn is_mergeable(&self) -> bool {
-        self.is_plain_scan && self.limit.count.is_none()
+        self.is_plain_scan && self.limit.is_absent()
     }
 
     /// Returns whether MySQL would write the results to a temporary table. A derived table is materialized

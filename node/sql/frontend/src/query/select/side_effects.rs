@@ -51,16 +51,6 @@ impl SortedColumns {
     }
 }
 
-impl LimitClause {
-    fn count_or_all(&self) -> Sql {
-        self.count.clone().unwrap_or_else(|| Sql::text("-1"))
-    }
-
-    fn offset_or_zero(&self) -> Sql {
-        self.offset.clone().unwrap_or_else(|| Sql::text("0"))
-    }
-}
-
 impl BoundSelectItem {
     pub(super) fn has_side_effects(&self) -> bool {
         let is_effect = |part: &Expr| match &part.kind {
