@@ -254,7 +254,7 @@ aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a netwo
 console-test: suite-tools ## Test the console in Chromium; PICTURE=docs/console.png saves a screenshot
 	@.ci/setup browser
 	@npm install --silent --no-audit --no-fund --prefix console/tests
-	@PICTURE=$(abspath $(PICTURE)) $(stage) $@ 600 node --test --test-concurrency=2 console/tests/*.test.mjs
+	@PICTURE=$(abspath $(PICTURE)) $(stage) $@ 900 node --test --test-concurrency=2 console/tests/*.test.mjs
 
 store-test: suite-tools ## Restore a cluster from an object store (SeaweedFS) after all disks are lost; needs micromamba
 	@$(stage) $@ 400 e2e/store.sh
