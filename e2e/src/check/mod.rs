@@ -153,7 +153,8 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
         }
     }
     if !matches!(clean, Ok(true)) {
-        print_line(&format!("process logs: {}", playground.logs().display()));
+        let logs = if args.keep { playground.logs() } else { playground.keep_logs() };
+        print_line(&format!("process logs: {}", logs.display()));
         if args.keep {
             print_line(&format!(
                 "left running: playground status --data-dir {}",

@@ -117,6 +117,12 @@ impl PlaygroundCluster {
         self.data.clone()
     }
 
+    /// Moves the log files out of the temporary directory, which is about to be removed. Returns their directory.
+    pub(crate) fn keep_logs(&self) -> PathBuf {
+        let kept = self._dir.as_ref().map(|dir| dir.path().with_extension("logs"));
+        kept.filter(|kept| std::fs::rename(self.logs(), kept).is_ok()).unwrap_or_else(|| self.logs())
+    }
+
     /// Returns the directory of the processes' log files.
     pub(crate) fn logs(&self) -> PathBuf {
         self.data.join("logs")
