@@ -97,22 +97,34 @@ fn heal(layout: &DataDir, targets: &[String]) -> Result<String, PlaygroundError>
     Ok(if lines.is_empty() { "There is no fault to end.".to_owned() } else { lines.join("\n") })
 }
 
-/// Ends the fault and the network partitions of one node, or of all nodes.
-pub(crate) fn heal_node(layout: &DataDir, name: Option<String>) -> Result<String, PlaygroundError> {
-    let report = fetch_status(layout)?;
-    let text = heal(layout, name.as_slice())?;
-    let mut partitions = report.partitions.iter().flatten();
-    match name.filter(|name| partitions.any(|cut| cut.from == *name || cut.to == *name)) {
-        Some(name) => {
-            let text = format!("The network partitions of {name} are healed.");
-            send_request(layout, &ControlRequest::Heal { name: Some(name), other: None }).map(|_| text)
-        }
-        None => Ok(text),
-    }
+/// Returns the processes of a node or a zone, or all processes.
+fn select(report: &StatusReport, target: Option<&String>) -> Result<Vec<String>, PlaygroundError> {
+    let selected = match target {
+        Some(target) => resolve_targets(report, ProcessAction::Start, std::slice::from_ref(target))?,
+        None => processes(report).collect(),
+    };
+    Ok(selected.iter().map(|process| process.name.to_owned()).collect())
 }
 
-/// Undoes `break`, `partition`, `pause`, `kill` and `stop`, for one node or for all processes.
-pub(crate) fn recover(layout: &DataDir, name: Option<String>) -> Result<String, PlaygroundError> {
+/// Ends the faults and the network partitions of a node or a zone, or of all nodes.
+pub(crate) fn heal_node(layout: &DataDir, target: Option<String>) -> Result<String, PlaygroundError> {
+    let text = heal(layout, target.as_slice())?;
+    let report = fetch_status(layout)?;
+    let mut names = select(&report, target.as_ref())?;
+    names.retain(|name| report.partitions.iter().flatten().any(|cut| cut.from == *name || cut.to == *name));
+    for name in &names {
+        send_request(layout, &ControlRequest::Heal { name: Some(name.clone()), other: None })?;
+    }
+    Ok(if names.is_empty() {
+        text
+    } else {
+        format!("The network partitions of {} are healed.", names.join(", "))
+    })
+}
+
+/// Undoes `break`, `partition`, `pause`, `kill` and `stop`, for a node or a zone, or for all processes.
+pub(crate) fn recover(layout: &DataDir, target: Option<String>) -> Result<String, PlaygroundError> {
+    let names = select(&fetch_status(layout)?, target.as_ref())?;
     let apply = |action, states: &[ProcessState]| -> Result<(), PlaygroundError> {
         let report = fetch_status(layout)?;
         // The instances of a paused cluster are stopped, but have no fault.
@@ -120,7 +132,8 @@ pub(crate) fn recover(layout: &DataDir, name: Option<String>) -> Result<String, 
             |process: &str| report.is_auto_paused() && report.instances.iter().any(|one| one.name == process);
         let selected = processes(&report).filter(|process| {
             states.contains(&process.state)
-                && name.as_ref().map_or(!is_auto_paused(process.name), |name| name == process.name)
+                && names.iter().any(|name| name == process.name)
+                && !is_auto_paused(process.name)
         });
         for process in selected {
             send_request(layout, &ControlRequest::Process(action, process.name.to_owned()))?;
@@ -129,9 +142,9 @@ pub(crate) fn recover(layout: &DataDir, name: Option<String>) -> Result<String, 
     };
     // A paused process could not confirm the end of its fault.
     apply(ProcessAction::Resume, &[ProcessState::Paused])?;
-    heal_node(layout, name.clone())?;
+    heal_node(layout, target.clone())?;
     apply(ProcessAction::Start, &[ProcessState::Dead, ProcessState::Stopped])?;
-    Ok(format!("Ended the faults of {}.", name.as_deref().unwrap_or("all nodes")))
+    Ok(format!("Ended the faults of {}.", target.as_deref().unwrap_or("all nodes")))
 }
 
 pub(crate) fn is_kept_down(layout: &DataDir, name: &str) -> bool {

@@ -81,6 +81,18 @@ impl StatusReport {
         Health { state, summary: summary + &problems.concat() }
     }
 
+    /// Returns whether no fault or partition keeps an instance from the votes that a write needs.
+    fn reaches_quorum(&self, instance: &str) -> bool {
+        let is_cut = |node: &str| {
+            let mut cuts = self.partitions.iter().flatten().map(|cut| [cut.from.as_str(), cut.to.as_str()]);
+            cuts.any(|ends| ends.contains(&instance) && ends.contains(&node))
+        };
+        let voters = self.storage.iter().filter(|node| {
+            node.state == ProcessState::Ready && node.write_error.is_none() && !is_cut(&node.name)
+        });
+        !self.faults.contains_key(instance) && voters.count() >= self.write_quorum()
+    }
+
     /// Returns the reason why writes fail, if they do.
     fn write_outage_reason(&self) -> Option<String> {
         if let Some(loss) = self.describe_quorum_loss() {
@@ -98,11 +110,15 @@ impl StatusReport {
             return Some("no instance is ready".to_owned());
         }
         if self.mode == ClusterMode::MultiMaster {
-            return None;
+            let is_cut_off = !self.ready_instances().any(|instance| self.reaches_quorum(&instance.name));
+            return is_cut_off.then(|| "no instance can reach a write quorum of storage nodes".to_owned());
         }
         let Some(writer) = self.writer().filter(|writer| writer.state == ProcessState::Ready) else {
             return Some("there is no writer until a replica has been promoted".to_owned());
         };
+        if !self.reaches_quorum(&writer.name) {
+            return Some(format!("the writer {} cannot reach a write quorum of storage nodes", writer.name));
+        }
         self.stale_cluster_target().map(|stale| {
             format!(
                 "{} is the writer, but the cluster endpoint still points to {stale} (simulated DNS delay)",
