@@ -19,6 +19,10 @@ use crate::{ActionError, ConsoleConfig};
 /// How long a request waits until a lesson's settings are restored. The attempts continue afterwards.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval after an instance has refused a statement, as it does while `auroraDefaults` forbids SET GLOBAL.
+const REFUSAL_RETRY_INTERVAL: Duration = Duration::from_secs(3);
+/// A frozen instance must not keep the sessions on the other instances open.
+const KILL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of changes that a lesson can have to undo.
 const UNDO_MAX: usize = 256;
 
@@ -42,8 +46,9 @@ struct UndoStatement {
 enum LessonStage {
     Running,
     Ending,
-    /// Holds the errors of the statements that the instances have refused.
-    Ended(Vec<String>),
+    /// Still ending, after an instance has refused to restore a setting for this reason.
+    Refused(String),
+    Ended,
 }
 
 pub(crate) struct Lesson {
@@ -124,17 +129,17 @@ impl Lesson {
         Ok(response)
     }
 
-    /// Ends the lesson. Returns the errors of the statements that could not restore a setting.
-    pub(crate) async fn end(&self) -> Result<Vec<String>, ActionError> {
+    /// Ends the lesson, and waits until its settings are restored.
+    pub(crate) async fn end(&self) -> Result<(), ActionError> {
         self.request_end();
         let mut stages = self.stage.subscribe();
-        let ended = stages.wait_for(|stage| matches!(stage, LessonStage::Ended(_)));
-        match timeout(CLEANUP_TIMEOUT, ended).await.ok().and_then(Result::ok).as_deref() {
-            Some(LessonStage::Ended(errors)) => Ok(errors.clone()),
-            _ => Err(ActionError::Rejected(
-                "an instance does not respond, so it still has a setting of the last lesson: recover all nodes".into(),
-            )),
-        }
+        drop(timeout(CLEANUP_TIMEOUT, stages.wait_for(|stage| *stage == LessonStage::Ended)).await);
+        let problem = match &*stages.borrow() {
+            LessonStage::Ended => return Ok(()),
+            LessonStage::Refused(reason) => format!("{reason}. The console keeps trying"),
+            _ => "it does not respond. Recover all nodes".to_owned(),
+        };
+        Err(ActionError::Rejected(format!("an instance still has a setting of the last lesson: {problem}")))
     }
 
     pub(crate) async fn wait_until_ending(&self) {
@@ -153,6 +158,15 @@ impl Lesson {
 
     async fn clean_up_at_end(self: Arc<Self>, console: ConsoleConfig) {
         self.wait_until_ending().await;
+        // A statement that waits for another session's lock would otherwise run when that session closes.
+        let kills = self.sessions.running_statements().await.into_iter().map(|(instance, id)| {
+            let kill = format!("KILL {id}");
+            timeout(
+                KILL_TIMEOUT,
+                console.run_sql(&self.sessions, SqlRequest::new(&kill, &instance, &kill, true)),
+            )
+        });
+        join_all(kills).await;
         // Closing a connection rolls back its transaction and releases its locks.
         self.sessions.close_all().await;
         let pending = std::mem::take(&mut *self.undo.lock().await);
@@ -160,19 +174,16 @@ impl Lesson {
         let instances: BTreeSet<&String> = pending.iter().map(|undo| &undo.instance).collect();
         let (lesson, pending, console) = (&self, &pending, &console);
         let reverts = instances.into_iter().map(|instance| async move {
-            let mut errors = Vec::new();
             for undo in pending.iter().rev().filter(|undo| undo.instance == *instance) {
-                errors.extend(lesson.revert(undo, console).await.err());
+                lesson.revert(undo, console).await;
             }
-            errors
         });
-        let errors = join_all(reverts).await.concat();
-        self.sessions.close_all().await;
-        self.stage.send_replace(LessonStage::Ended(errors));
+        join_all(reverts).await;
+        self.stage.send_replace(LessonStage::Ended);
     }
 
-    /// Retries until the instance has responded, has restarted or has been removed.
-    async fn revert(&self, undo: &UndoStatement, console: &ConsoleConfig) -> Result<(), String> {
+    /// Retries until the instance has run the statement, has restarted or has been removed.
+    async fn revert(&self, undo: &UndoStatement, console: &ConsoleConfig) {
         while console.cluster.has_changed().is_ok() {
             let cluster = console.cluster.borrow().clone();
             let Some(node) = cluster.find_node(&undo.instance) else { break };
@@ -188,13 +199,14 @@ impl Lesson {
                 match response.error() {
                     None => break,
                     Some(error) if error.code.is_some() => {
-                        return Err(format!("{} refused `{}`: {}", undo.instance, undo.sql, error.text));
+                        let reason = format!("{} responded \"{}\"", undo.instance, error.text);
+                        self.stage.send_replace(LessonStage::Refused(reason));
+                        sleep(REFUSAL_RETRY_INTERVAL).await;
                     }
                     Some(_) => {}
                 }
             }
             sleep(RETRY_INTERVAL).await;
         }
-        Ok(())
     }
 }

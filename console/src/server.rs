@@ -340,10 +340,7 @@ async fn end_lesson(
     JsonBody(LessonQuery { id }): JsonBody<LessonQuery>,
 ) -> Result<Response, ActionError> {
     if let Some(lesson) = state.lesson.find(&id).await {
-        let errors = lesson.end().await?;
-        if !errors.is_empty() {
-            return Err(ActionError::Rejected(errors.join("; ")));
-        }
+        lesson.end().await?;
     }
     Ok(Json(json!({ "done": "the lesson has ended" })).into_response())
 }

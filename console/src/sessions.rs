@@ -11,7 +11,7 @@ use mysql::{Conn, Value};
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
 use crate::cluster_view::EndpointView;
 
@@ -104,9 +104,13 @@ pub(crate) struct SqlErrorInfo {
 
 type QueuedStatement = (String, oneshot::Sender<SqlResponse>);
 
+/// The instance and the connection ID on which a statement is running.
+pub(crate) type RunningStatement = (String, u32);
+
 #[derive(Debug)]
 struct OpenSession {
     connection: String,
+    running: watch::Receiver<Option<RunningStatement>>,
     /// Dropping the sender makes the session's thread exit after the queued statements.
     statements: mpsc::UnboundedSender<QueuedStatement>,
 }
@@ -128,6 +132,10 @@ impl SqlSessions {
     /// Returns sessions that stay open until they are closed.
     pub(crate) fn without_idle_timeout() -> SqlSessions {
         SqlSessions { idle_timeout: Duration::MAX, ..SqlSessions::default() }
+    }
+
+    pub(crate) async fn running_statements(&self) -> Vec<RunningStatement> {
+        self.open.lock().await.values().filter_map(|session| session.running.borrow().clone()).collect()
     }
 
     pub(crate) async fn close_all(&self) {
@@ -179,8 +187,9 @@ impl SqlSessions {
             .init_statements(&["SET NAMES utf8mb4"]);
         let (id, idle_timeout) = (connection.clone(), self.idle_timeout);
         let thread = std::thread::Builder::new().name("console-sql".into());
-        thread.spawn(move || run_session(options, &id, idle_timeout, receiver))?;
-        Ok(OpenSession { connection, statements })
+        let (progress, running) = watch::channel(None);
+        thread.spawn(move || run_session(options, &id, idle_timeout, receiver, &progress))?;
+        Ok(OpenSession { connection, running, statements })
     }
 }
 
@@ -196,6 +205,7 @@ fn run_session(
     id: &str,
     idle_timeout: Duration,
     mut statements: mpsc::UnboundedReceiver<QueuedStatement>,
+    running: &watch::Sender<Option<RunningStatement>>,
 ) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let Ok(runtime) = runtime else { return };
@@ -220,9 +230,11 @@ fn run_session(
         let started_at = Instant::now();
         let mut response =
             SqlResponse { server: server.clone(), connection: Some(id.to_owned()), ..<_>::default() };
+        running.send_replace(server.clone().map(|server| (server, connection.connection_id())));
         if let Err(error) = execute(&mut connection, &sql, &mut response) {
             response.error = Some(describe_error(&error, "the connection to the server was lost"));
         }
+        running.send_replace(None);
         response.milliseconds = elapsed_ms(started_at);
         if response.error.as_ref().is_some_and(|error| error.code.is_none()) {
             // The session is closed first, so that the client's next statement opens a new one.

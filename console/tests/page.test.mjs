@@ -127,6 +127,17 @@ describe("single-master", () => {
     await cluster.well();
   });
 
+  test("partitions that leave no write quorum are an outage, and a zone is recovered as a whole", async () => {
+    const inZone = (await cluster.status()).storage.filter(({ zone }) => zone === "zone-3").map(({ name }) => name);
+    await cluster.play("kill", inZone[0]);
+    for (const name of [inZone[1], "shop-storage-0"]) await cluster.play("partition", name);
+    await showsHealth(cluster.page, health, /^Unavailable/);
+    await cluster.post("v1/actions", { action: "recover", name: "zone-3" });
+    await showsHealth(cluster.page, health, /^Degraded.* 6 of 6 storage nodes/);
+    assert.equal(await cluster.page.locator('.member:not([data-state="ready"])').count(), 1);
+    await recoverAll(cluster.page);
+  });
+
   test("one recovery ends every kind of fault, including fault rules", async () => {
     await cluster.sql("cluster", "ALTER SYSTEM SIMULATE ERROR 1213 BEFORE WRITE ON aimed");
     await cluster.play("break", "isolate", "shop-storage-0", "--for", "120s");
@@ -172,6 +183,24 @@ describe("single-master", () => {
     await recoverAll(page);
     page.off("request", record);
     assert.deepEqual(sent, [{ action: "kill", name: writer }, { action: "recover" }]);
+  });
+
+  test("a second press of Enter does not kill the new writer", async (t) => {
+    // The page's clock stands still between the presses, however slow the host is.
+    const page = await cluster.open();
+    t.after(() => page.close());
+    await page.getByRole("button", { name: "Kill the writer" }).focus();
+    const response = page.waitForResponse("**/v1/actions");
+    await page.clock.install();
+    await page.clock.pauseAt(Date.now() + 1000);
+    await page.keyboard.press("Enter");
+    await response;
+    await showsHealth(page, health, /^Degraded/);
+    await page.keyboard.press("Enter");
+    await page.clock.resume();
+    await page.locator("#outcome time").waitFor();
+    assert.equal((await cluster.status()).instances.filter(({ state }) => state === "dead").length, 1);
+    await recoverAll(page);
   });
 
   test("a failed request is reported in the user's terms, and frees its controls", async () => {
@@ -281,6 +310,22 @@ describe("single-master", () => {
     await cluster.beginLesson("A connection pool keeps using the old writer", "Start both pools");
     assert.equal(await delay(), "8");
     await cluster.page.reload();
+    await eventually(async () => assert.equal(await delay(), "0"));
+  });
+
+  test("a lesson keeps the user's later setting, and restores its own once SET GLOBAL is allowed again", async () => {
+    const delay = async () => (await cluster.sql("shop-1", "SELECT @@borealis_stale_endpoint_seconds")).rows[0][0];
+    await cluster.beginLesson("A connection pool keeps using the old writer", "Start both pools");
+    await cluster.play("realism", "staleEndpointSeconds=20");
+    await endLesson(cluster.page);
+    assert.equal(await delay(), "20");
+    await cluster.play("realism", "off");
+
+    await cluster.beginLesson("A connection pool keeps using the old writer", "Start both pools");
+    await cluster.play("realism", "auroraDefaults=true");
+    await cluster.button("End lesson").click();
+    await cluster.page.locator("#lesson-outcome.failed", { hasText: /still has a setting.*Access denied/ }).waitFor();
+    await cluster.play("realism", "off");
     await eventually(async () => assert.equal(await delay(), "0"));
   });
 
@@ -486,6 +531,16 @@ describe("multi-master", () => {
     );
     await cluster.page.locator(".card button:enabled").first().waitFor();
     assert.deepEqual((await cluster.sql("orders-1", "SELECT @@GLOBAL.borealis_row_locks")).rows, [["INSTANCE"]]);
+  });
+
+  test("a statement that waits for a lock does not run after its lesson has ended", async () => {
+    await cluster.beginLesson("A job queue on several writers", "Let each worker claim a job");
+    await cluster.button("Run all jobs").click();
+    await cluster.button("Claim jobs with cluster-wide row locks").click();
+    await cluster.button("Run all jobs").waitFor();
+    await endLesson(cluster.page);
+    // The locking read waits for any statement that is still running.
+    assert.equal((await cluster.sql("orders-1", "SELECT id FROM lesson_jobs FOR UPDATE")).rows.length, 6);
   });
 
   test("lesson: stale reads", () => cluster.showsStaleReads());

@@ -2,7 +2,7 @@
 // actions are available.
 import { confirmAction, runAction } from "./actions.js";
 import { act } from "./api.js";
-import { byId, counted, find, h, onKubernetes, say, sync } from "./dom.js";
+import { byId, counted, find, h, onKubernetes, say, sync, wait } from "./dom.js";
 import { explained } from "./terms.js";
 import { describeFaultEnd, describeState, role, UNKNOWN, zonesOf } from "./topology.js";
 
@@ -14,6 +14,8 @@ const FAULT_KINDS = {
   "isolate-inbound": ["Isolate (inbound)", "Blocks the traffic from other nodes."],
   "isolate-outbound": ["Isolate (outbound)", "Blocks the traffic to other nodes."],
 };
+/** A failover is faster than a second press of the button, which would then hit the new writer. */
+const BUSY_MS_MIN = 1000;
 const DURATIONS = { "10s": "10 s", "30s": "30 s", "60s": "1 min", "5m": "5 min", "1h": "1 h" };
 
 /** @type {Record<string, { label: string, effect: string, run: (name: string) => Promise<string> }>} */
@@ -73,7 +75,11 @@ function makeFaultForm(target, run) {
 }
 
 /** @type {Parameters<typeof makeFaultForm>[1]} */
-const runOnCluster = (progress, work) => void runAction(byId("controls"), byId("outcome"), progress, work);
+const runOnCluster = (progress, work) =>
+  void runAction(byId("controls"), byId("outcome"), progress, async () => {
+    const [message] = await Promise.all([work(), wait(BUSY_MS_MIN)]);
+    return message;
+  });
 const targets = h("select");
 const clusterForm = makeFaultForm(targets, runOnCluster);
 clusterForm.hidden = true;

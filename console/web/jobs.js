@@ -1,5 +1,5 @@
 // The lesson "A job queue on several writers": the same workers run under both settings of borealis_row_locks.
-import { rowsOf } from "./api.js";
+import { request, rowsOf } from "./api.js";
 import { counted, h, milliseconds } from "./dom.js";
 import { check, instances } from "./lesson.js";
 import { lockTable } from "./locks.js";
@@ -129,6 +129,17 @@ export function jobQueue() {
           const [{ job }, { instance }] = run.workers;
           await application.send(ADMINISTRATOR, instance, "SET innodb_lock_wait_timeout = 3600");
           cancellation = application.ask(ADMINISTRATOR, instance, `DELETE FROM lesson_jobs WHERE id = ${job}`);
+          /** @type {Request | undefined} */
+          let early;
+          void Promise.allSettled([cancellation]).then(([outcome]) => {
+            if (outcome.status === "fulfilled") early = outcome.value;
+          });
+          await lesson.until("the administrator's statement to wait", async () => {
+            check(!early, `the administrator's statement has not waited (${early?.error?.text ?? "it has succeeded"})`);
+            /** @type {{ locks: { name: string, waiters: unknown[] }[] }} */
+            const { locks } = await request("v1/locks");
+            return locks.some(({ name, waiters }) => name.endsWith(".lesson_jobs") && waiters.length > 0);
+          });
         },
       },
       {

@@ -139,10 +139,11 @@ export class Lesson {
    */
   async setGlobal(instance, variable, value) {
     const before = (await this.query(instance, `SELECT @@GLOBAL.${variable}`))[0][0] ?? "";
-    const [set, undo] = [String(value), before].map(
-      (to) => `SET GLOBAL ${variable} = ${/^\d+$/.test(to) ? to : `'${to}'`}`,
-    );
-    if (set !== undo) await this.query(instance, set, undo);
+    const [now, old] = [String(value), before].map((to) => (/^\d+$/.test(to) ? to : `'${to}'`));
+    // A value that the user has set meanwhile stays.
+    const restored = `IF(@@GLOBAL.${variable} = ${now}, ${old}, @@GLOBAL.${variable})`;
+    const undo = `SET GLOBAL ${variable} = ${/^\d+$/.test(old) ? `CAST(${restored} AS UNSIGNED)` : restored}`;
+    if (now !== old) await this.query(instance, `SET GLOBAL ${variable} = ${now}`, undo);
     return before;
   }
 
@@ -152,7 +153,7 @@ export class Lesson {
    */
   async until(event, condition) {
     const deadline = Date.now() + STEP_TIMEOUT_MS;
-    while (!condition()) {
+    while (!(await condition())) {
       check(!this.isOver, "the lesson has ended");
       check(Date.now() < deadline, `the lesson has waited ${STEP_TIMEOUT_MS / 1000} seconds for ${event}`);
       await wait(POLL_INTERVAL_MS);

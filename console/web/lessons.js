@@ -379,6 +379,9 @@ const LESSONS = [
           lesson.at = Date.now();
           await Promise.all(inZone("zone-2").map((name) => act("kill", { name })));
           await lesson.until("the application to write", () => lesson.served(300).length >= 5);
+          await lesson.until("the storage nodes to exit", () => !inZone("zone-2").some(serves));
+          const ready = cluster.members.filter(({ instance, state }) => !instance && state === "ready");
+          check(ready.length === 4, `${ready.length} storage nodes are ready`);
         },
       },
       {

@@ -45,6 +45,8 @@ export const UNKNOWN = {
 let cluster = UNKNOWN;
 /** @type {Figures} */
 let figures = { at: 0, of: {} };
+/** How far the server's clock is ahead of the browser's, in milliseconds. */
+let clockOffset = 0;
 
 /** @param {Member} member */
 export function describeState({ fault, partitioned, state }) {
@@ -58,7 +60,7 @@ export function describeState({ fault, partitioned, state }) {
  */
 export function describeFaultEnd({ fault }) {
   if (!fault) return "";
-  const seconds = Math.max(Math.ceil((fault.until - Date.now()) / 1000), 0);
+  const seconds = Math.max(Math.ceil((fault.until - Date.now() - clockOffset) / 1000), 0);
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
   const parts = hours ? [`${hours} h`, `${minutes} min`] : [minutes && `${minutes} min`, `${seconds % 60} s`];
   return `${parts.filter(Boolean).join(" ")} left, until ${timeOf(fault.until)}`;
@@ -101,6 +103,7 @@ const drawZones = () => sync(byId("zones"), zonesOf(cluster), (zone) => zone, ma
 export function count(now) {
   const before = figures;
   figures = now;
+  if (now.at) clockOffset = now.at - Date.now();
   for (const element of document.querySelectorAll(".member")) {
     const name = element.getAttribute("data-key") ?? "";
     const [one, last] = [now.of[name], before.of[name]];
