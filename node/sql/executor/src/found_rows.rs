@@ -9,7 +9,11 @@ use node_sql_types::types::Value;
 use crate::connection::BindValues;
 
 fn number(bind: &BindParameterSource, values: BindValues<'_>) -> u64 {
-    values.resolve(bind).text().parse().unwrap_or(0)
+    match values.resolve(bind) {
+        // MySQL reads a local variable as unsigned.
+        Value::Int(number) => number.cast_unsigned(),
+        other => other.text().parse().unwrap_or(0),
+    }
 }
 
 /// Returns the value of FOUND_ROWS() after a query has produced `count` rows. It includes the rows before an OFFSET,

@@ -203,6 +203,25 @@ fn bound_limit_is_an_unsigned_integer() {
 }
 
 #[test]
+fn local_variable_in_a_limit_is_read_as_unsigned() {
+    let mut client = TestServer::new().client();
+    client.run("CREATE TABLE t (n INT PRIMARY KEY); INSERT INTO t VALUES (1), (2), (3)");
+    for option in ["", "SQL_CALC_FOUND_ROWS"] {
+        client.run(&format!(
+            "CREATE PROCEDURE page (skipped BIGINT, size BIGINT UNSIGNED) SELECT {option} n FROM t LIMIT skipped, size"
+        ));
+        for (arguments, rows) in [("1, 1", 1), ("-1, 2", 0), ("1, 18446744073709551615", 2), ("NULL, 2", 2)] {
+            assert_eq!(
+                client.run(&format!("CALL page({arguments})")).rows.len(),
+                rows,
+                "{option} {arguments}"
+            );
+        }
+        client.run("DROP PROCEDURE page");
+    }
+}
+
+#[test]
 fn parameter_that_keeps_its_own_type_does_not_retype_the_others() {
     let mut client = TestServer::new().client();
     client.run("CREATE TABLE t (ms DATETIME(3)); INSERT INTO t VALUES ('2024-01-15 10:20:30.25')");

@@ -61,7 +61,15 @@ impl Binder<'_> {
             if !sql.is_single_bind() {
                 return Err(SqlError::syntax(&self.source_text(expr), 1));
             }
-            Ok(if value.is_literal() { sql } else { sql!("ifnull({},0)", sql) })
+            Ok(match expr.kind {
+                _ if value.is_literal() => sql,
+                // MySQL reads a local variable as unsigned. The cast limits a large one to the signed range.
+                ExprKind::Column { .. } => {
+                    let number = sql!("CAST(ifnull({},0) AS INTEGER)", sql);
+                    sql!("iif({}<0,{},{})", &number, i64::MAX, &number)
+                }
+                _ => sql!("ifnull({},0)", sql),
+            })
         };
         let count = Some(match &limit.count.kind {
             // SQLite's planner sees a limit only in the text.
