@@ -321,13 +321,13 @@ install-test: ## Install the last commit with `cargo install --git` and run a cl
 
 faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, WORKLOAD=transactions|random-ddl, SECONDS=N, SEED=x; MYSQL_HOME attaches a MySQL replica
 	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)$(WORKLOAD)" ]; then echo "ROW_LOCKS and WORKLOAD need a playground; use MODE=multi-master" >&2; exit 2; fi
-	@if [ "$(MODE)" = kubernetes ]; then FAULT_SECONDS=$(SECONDS) FAULT_SEED=$(SEED) e2e/run.sh faults; else \
+	@if [ "$(MODE)" = kubernetes ]; then FAULT_SECONDS=$(SECONDS) FAULT_SEED=$(SEED) $(MAKE) e2e ONLY=failures/test_random_faults.py; else \
 	  $(TARGET)/debug/e2e-check playground --mode $(MODE) --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) \
 	    $(if $(ROW_LOCKS),--row-locks $(ROW_LOCKS)) $(if $(WORKLOAD),--workload $(WORKLOAD)) \
 	    $(if $(MYSQL_HOME),--mysql-home "$(MYSQL_HOME)"); fi
 
 restore-test: workspace ## Clone and backtrack a busy cluster to N random points in time (100; 10 on Kubernetes); MODE and SEED as for faults
-	@if [ "$(MODE)" = kubernetes ]; then MOMENTS=$(N) MOMENT_SEED=$(SEED) e2e/run.sh moments; else \
+	@if [ "$(MODE)" = kubernetes ]; then RESTORES=$(N) FAULT_SEED=$(SEED) $(MAKE) e2e ONLY=bootstrap/test_point_in_time_restore.py; else \
 	  $(TARGET)/debug/e2e-check restore --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
 
 
@@ -344,15 +344,9 @@ compat-tools: suite-tools
 
 ##@ End-to-end tests on Kubernetes
 
-kubernetes-tools: workspace
+e2e: workspace ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on e2e/cluster; ONLY=paths selects from tests/kubernetes
 	@.ci/setup e2e image browser
-	@$(stage) $@ 2700 e2e/run.sh build
-
-e2e: kubernetes-tools ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on e2e/cluster; ONLY=names selects from e2e/groups.txt
-	@e2e/run.sh $(ONLY)
-
-e2e-versions: kubernetes-tools ## Run the kind quickstart and a smoke test on older Kubernetes versions and on IPv6; needs root
-	@e2e/run.sh versions
+	@programs=$$(.ci/venv tests tests/requirements.txt) && $$programs/pytest $(addprefix tests/kubernetes/,$(or $(ONLY),core))
 
 quickstart-test: workspace ## Run the kind quickstart, or PAGE, as it is written, on kind or (as root) on e2e/cluster
 	@.ci/setup e2e image
@@ -362,11 +356,8 @@ release-test: ## Publish a release to a registry on loopback, and install it fro
 	@.ci/setup build e2e htpasswd:apache2-utils
 	@PROFILE=$(or $(PROFILE),debug) $(stage) $@ 3600 e2e/release.sh
 
-failovers: kubernetes-tools ## Measure N=100 failovers for each kind of fault on three zones; needs root
-	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals e2e/run.sh failovers
-
-upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under load; needs root
-	@UPGRADES=$(or $(N),20) e2e/run.sh former
+failovers: ## Measure N=100 failovers for each kind of fault on three zones; needs root
+	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals $(MAKE) e2e ONLY=failures/test_failover_times.py
 
 ##@ Benchmarks
 

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Self
 
 DEFINITIONS = ".ci/parts.toml"
-KUBERNETES_GROUPS = "e2e/groups.txt"
 
 
 class PartsError(Exception):
@@ -73,13 +72,6 @@ def compute_digest(make: str, files: frozenset[str]) -> str:
     return digest.hexdigest()[:16]
 
 
-def find_unused_kubernetes_sets(parts: list[Part]) -> set[str]:
-    rows = [line.split() for line in Path(KUBERNETES_GROUPS).read_text().splitlines() if not line.startswith("#")]
-    words = [word for part in parts if part.make.startswith("e2e ") for word in shlex.split(part.make)]
-    named = {name for word in words if word.startswith("ONLY=") for name in word.removeprefix("ONLY=").split()}
-    return {row[1] for row in rows} - named - {"always"}
-
-
 @dataclasses.dataclass(frozen=True)
 class Definitions:
     parts: dict[str, Part]
@@ -107,6 +99,4 @@ class Definitions:
             if not (required := match_files([pattern], sources)):
                 mistakes.append(f'"{pattern}" matches no file')
             mistakes += [f"no part owns {file}" for file in sorted(required - set(owners))]
-        if unused := find_unused_kubernetes_sets(list(parts.values())) - set(settings["covered_kubernetes_sets"]):
-            mistakes.append(f"no part runs these sets of {KUBERNETES_GROUPS}: {' '.join(sorted(unused))}")
         return cls(parts, 60 * settings["ci_minutes"], settings["overdue_commits"], mistakes)

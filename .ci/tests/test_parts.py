@@ -13,7 +13,6 @@ ci_minutes = 25
 overdue_commits = 100
 required_paths = ["src"]
 unit_tests = ["src/*_tests"]
-covered_kubernetes_sets = []
 [parts.sql]
 make = "sql"
 minutes = 10
@@ -60,7 +59,6 @@ class RepositoryTest(unittest.TestCase):
         self.commit(
             sources
             | {".ci/parts.toml": DEFINITIONS, ".ci/results.txt": "", "Makefile": MAKEFILE, ".gitignore": "target"}
-            | {"e2e/groups.txt": "small always A smoke test\n"}
         )
 
     def git(self, *arguments):
@@ -218,12 +216,9 @@ class RepositoryTest(unittest.TestCase):
         self.write({".ci/parts.toml": DEFINITIONS.replace("owns = []", 'owns = ["src/sql_tests"]')})
         assert self.parts("owners", "--parts", "long")[2] == "src/sql_tests long\n"
 
-    def test_one_part_can_run_several_kubernetes_sets(self):
-        definitions = DEFINITIONS.replace('make = "long"', """make = "e2e ONLY='first second'" """)
-        self.write({".ci/parts.toml": definitions.replace("sets = []", 'sets = ["subset"]')})
-        self.write({"e2e/groups.txt": "a first A\nb second B\nc subset C\n"})
-        self.write({"Makefile": MAKEFILE + "\n.PHONY: e2e\ne2e:\n\t@echo $(ONLY) >>target/ran\n"})
-        assert self.parts("ci", "--parts", "long")[:2] == (0, ["first", "second"])
+    def test_quoted_argument_reaches_make_as_one_word(self):
+        self.write({".ci/parts.toml": DEFINITIONS.replace('make = "long"', """make = "sql ONLY='-first second'" """)})
+        assert self.parts("ci", "--parts", "long")[:2] == (0, ["sql-first", "second"])
 
     def test_inherited_filter_does_not_reach_a_part(self):
         self.environment |= {"ONLY": "-filtered", "MAKEFLAGS": "-- ONLY=-filtered"}
@@ -235,7 +230,6 @@ class RepositoryTest(unittest.TestCase):
             ({".ci/parts.toml": DEFINITIONS.replace("owns = []", 'owns = ["chart"]')}, "both chart and long own chart"),
             ({".ci/parts.toml": DEFINITIONS.replace('["chart"]', '["chrat"]')}, '"chrat" matches no file'),
             ({".ci/parts.toml": DEFINITIONS + "path = []"}, "needs exactly the keys"),
-            ({"e2e/groups.txt": "pause serverless Auto-pause\n"}, "no part runs these sets"),
             ({".ci/results.txt": "<<<<<<< HEAD\n"}, "results.txt:1 is not a result"),
         ]:
             with self.subTest(message):

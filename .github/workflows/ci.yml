@@ -63,7 +63,7 @@ jobs:
       - &remove-mysql
         name: Remove Oracle's MySQL, which conflicts with the MariaDB packages of .ci/setup
         run: sudo apt-get remove --yes mysql-client-core-8.0 mysql-server-core-8.0
-      # These jobs need e2e/cluster, which e2e/run.sh uses only if kind is missing.
+      # These jobs need e2e/cluster, which the tests use only if kind is missing.
       - run: sudo rm "$(command -v kind)"
         if: startsWith(matrix.targets, 'e2e') && matrix.targets != 'e2e'
       # Build without root, so that the cache can be saved.

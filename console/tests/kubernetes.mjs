@@ -1,5 +1,5 @@
 // kubernetes.mjs ADDRESS PLUGIN: the console of a single-master cluster on Kubernetes, in a real browser. The page starts
-// each kind of fault, fails over, deletes the writer's pod and gives a lesson. e2e/run.sh runs it.
+// each kind of fault, fails over, deletes the writer's pod and gives a lesson. `make e2e` runs it.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";

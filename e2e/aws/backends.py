@@ -1,6 +1,6 @@
 """The two back ends of the RDS API, behind the one interface that the contract suite uses.
 
-The playground is the default. e2e/rds.sh selects Kubernetes by setting BOREALIS_API_NAMESPACE.
+The playground is the default. tests/kubernetes/serverless selects Kubernetes by setting BOREALIS_API_NAMESPACE.
 """
 
 import base64

@@ -29,7 +29,6 @@ FAMILY = {"DBParameterGroupFamily": "aurora-mysql8.0", "Description": "-"}
 INSTANCES = ("first", "shop-0")
 COUNT = "SELECT COUNT(*) FROM app.numbers"
 
-slow_on_kubernetes = pytest.mark.slow_on_kubernetes
 only_playground = pytest.mark.skipif(BACKEND.name != "playground", reason="concerns only the playground")
 only_kubernetes = pytest.mark.skipif(BACKEND.name != "kubernetes", reason="concerns only Kubernetes")
 
@@ -175,7 +174,6 @@ def test_parameters_apply_at_once_or_after_a_reboot() -> None:
     until(lambda: try_ask(address(instance), sql) == 99)
 
 
-@slow_on_kubernetes
 def test_a_new_password_reaches_running_instances() -> None:
     for password in ("another-word", LOGIN["password"]):
         RDS.modify_db_cluster(**SHOP, MasterUserPassword=password, ApplyImmediately=True)
@@ -257,7 +255,6 @@ def test_a_snapshot_restores_the_rows_of_its_time() -> None:
     assert snapshots() == {}
 
 
-@slow_on_kubernetes
 def test_clones_and_a_backtrack_return_to_a_point_in_time() -> None:
     rows = query(COUNT)
     # Restorable times are whole seconds, and the operator updates the latest one only once a minute.
@@ -287,7 +284,6 @@ def test_clones_and_a_backtrack_return_to_a_point_in_time() -> None:
     until(lambda: "EarliestBacktrackTime" not in cluster())
 
 
-@slow_on_kubernetes
 def test_a_paused_cluster_stays_available_and_the_data_api_resumes_it() -> None:
     def pause_events() -> list[str]:
         return events("db-instance", "first", "serverless")
@@ -308,7 +304,6 @@ def test_a_paused_cluster_stays_available_and_the_data_api_resumes_it() -> None:
     assert events("db-instance", "first", "availability") == restarts
 
 
-@slow_on_kubernetes
 def test_a_stopped_cluster_keeps_its_instances_and_rows() -> None:
     rows = query(COUNT)
     RDS.stop_db_cluster(**SHOP)
@@ -341,7 +336,6 @@ def test_kubernetes_shares_deletion_protection_with_the_resource() -> None:
 
 
 @only_kubernetes
-@slow_on_kubernetes
 def test_kubernetes_refuses_only_secrets_when_their_storage_is_full() -> None:
     *names, last = (f"large-{number}" for number in range(17))
     for name in names:
@@ -384,7 +378,6 @@ def test_playground_keeps_a_cluster_whose_final_snapshot_fails() -> None:
     until(can_take_snapshot)
 
 
-@slow_on_kubernetes
 def test_a_final_snapshot_outlives_its_cluster_and_restores_it_under_the_same_name() -> None:
     delete_instances("shop")
     assert RDS.delete_db_cluster(**SHOP, FinalDBSnapshotIdentifier="last")["DBCluster"]["Status"] == "deleting"

@@ -1,4 +1,4 @@
-"""The Data API, Secrets Manager and IAM tokens from four SDKs, on one cluster that requires TLS. run.sh runs this file.
+"""The Data API, Secrets Manager and IAM tokens from four SDKs, on one cluster that requires TLS. aws.sh runs this file.
 
 The tests of boto3 are in this file. The tests of the other SDKs run as programs.
 """

@@ -1,4 +1,4 @@
-//! Tests of the `kubectl aurora` binary against a fake `kubectl`. `e2e/run.sh` tests the plugin on Kubernetes.
+//! Tests of the `kubectl aurora` binary against a fake `kubectl`. `make e2e` tests the plugin on Kubernetes.
 
 mod fake_kubectl;
 mod kill;

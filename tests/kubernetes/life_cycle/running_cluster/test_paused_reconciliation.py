@@ -1,0 +1,21 @@
+from fixtures.kubernetes.clients import ping_from_pod
+from fixtures.kubernetes.kubectl import kubectl
+from fixtures.waiting import attempts, wait_for_value
+
+
+def test_paused_operator_changes_only_the_endpoints(shop):
+    writer = shop.writer
+    shop.annotate("borealis.dev/paused=true")
+    try:
+        shop.wait_for_condition("Updating", reason="Paused", seconds=20)
+        kubectl("scale", "statefulset/shop", "--replicas=3")
+        kubectl("delete", "pod", writer, "--wait=false")
+        for attempt in attempts(30):
+            with attempt:
+                assert shop.writer != writer
+                ping_from_pod(shop)
+        assert kubectl.field("statefulset/shop", "spec.replicas") == 3, "the operator has changed the StatefulSet back"
+    finally:
+        shop.annotate("borealis.dev/paused-")
+    wait_for_value(60, lambda: kubectl.field("statefulset/shop", "spec.replicas"), 2)
+    shop.wait_until_ready(60)

@@ -1,0 +1,42 @@
+"""Runs the smoke test and the kind quickstart on other versions of the local cluster, and without IPv4."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from fixtures.commands import run_with_progress
+from fixtures.kubernetes.provider import choose_provider, local_setting
+from fixtures.paths import ROOT
+from fixtures.tools import require, skip_unless_ci
+
+
+@pytest.fixture(autouse=True)
+def kubernetes():
+    """Replaces the shared Kubernetes, because each test starts its own."""
+    if choose_provider() != "local":
+        skip_unless_ci("other versions of Kubernetes run only on e2e/cluster")
+    require("micromamba")
+
+
+def run_smoke_test(**env):
+    run_with_progress(sys.executable, "-m", "pytest", ROOT / "tests/kubernetes/core/test_small_example.py", env=env)
+
+
+def test_oldest_version():
+    run_smoke_test(KUBERNETES=local_setting("oldest"))
+
+
+def test_version_that_is_built_from_source():
+    version = local_setting("built")
+    if not Path(local_setting("cache"), "kubernetes", version, "bin/kube").exists():
+        pytest.skip(f"`KUBERNETES={version} e2e/cluster/build.sh` takes fifteen minutes, and has not run on this host")
+    run_smoke_test(KUBERNETES=version)
+
+
+def test_kind_quickstart_on_the_most_used_version():
+    run_with_progress(ROOT / "e2e/quickstart.sh", "stand-in", env={"KUBERNETES": local_setting("most_used")})
+
+
+def test_ipv6_only():
+    run_smoke_test(FAMILY="ipv6")
