@@ -361,57 +361,8 @@ failovers: ## Measure N=100 failovers for each kind of fault on three zones; nee
 
 ##@ Benchmarks
 
-bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
-	@bench/run.sh
-	@$(MAKE) bench-keys
-
-update_tests := oltp_update_index,oltp_write_only,oltp_read_write
-uniform_tests := oltp_update_index:uniform,oltp_write_only:uniform,oltp_read_write:uniform
-bench-keys: ## Compare multi-master writes with Galera, for sysbench's default keys and uniform ones, with 8 and 64 clients
-	@for clients in 8 64; do bench/run.sh --threads $$clients --seconds 3 --rounds 6 --subjects multi,multi-small,sync \
-	  --tests $(update_tests),$(uniform_tests),oltp_insert --output bench/results-$$clients.md || exit; done
-
-bench-writers: ## Compare multi-master clusters of 2 to 16 writers
-	@bench/run.sh --threads 16 --seconds 5 --subjects multi,multi-2,multi-4,multi-8,multi-16 --tests oltp_update_index,oltp_insert \
-	  --output bench/writers.md
-
-bench-commit-cost: ## Count the wake-ups and system calls of a commit, beside MySQL and Galera; needs root
-	@bench/commit-cost.sh
-
-bench-footprint: ## Measure the memory and disk space that an import of 1 GB needs
-	@bench/footprint.sh
-
-bench-everyday: ## Compare schemas, migrations, imports and queries with MySQL 8.0, at two sizes
-	@bench/everyday.sh
-
-bench-database-reset: ## Compare the copy and the reset of a test database with PostgreSQL and MySQL 8.0; needs root
-	@bench/database-reset.sh
-
-bench-real-suites: ## Compare two real projects' test suites with MySQL 8.0 tuned for tests; needs root
-	@bench/real-suites.sh
-
-bench-tpcc: ## Compare TPC-C through three writers with Galera and MySQL
-	@bench/run.sh --tests tpcc --warehouses 2 --seconds 20 --rounds 1 --subjects multi,multi-locks,sync,mysql --output bench/tpcc.md
-
-bench-zones: ## Compare with Galera when the three zones have a network delay between them; needs root
-	@bench/run.sh --network zones --subjects single,multi,galera,sync \
-	  --tests oltp_update_index,oltp_read_write,one_client,hot_row --output bench/zones.md
-
-bench-options: ## Measure the cost of TLS between nodes, a backtrack window and the binary log
-	@bench/options.sh --subjects binlog --output bench/binary-log.md
-	@bench/options.sh
-
-bench-replication: ## Compare how fast Borealis and a MySQL replica apply a MySQL source's transactions
-	@bench/replication.sh
-
-bench-analytics: ## Compare the 22 queries of CH-benCHmark with MySQL 8.0
-	@bench/analytics.sh
-
-bench-failover: ## Compare failover time after SIGKILL, SIGTERM and SIGSTOP with Galera
-	@bench/failover.sh
-
-bench-resume: ## Compare the time to resume from auto-pause with a cold start of MariaDB
-	@bench/resume.sh
+bench: ## Write the report bench/ONLY.md; the default, results, compares throughput and latency with MySQL, MariaDB and Galera
+	@bench/report.sh $(or $(ONLY),results)
 
 # No target creates a file of its own name.
 .PHONY: $(shell grep -oE '^[a-z0-9-]+:' $(MAKEFILE_LIST) | tr -d :)

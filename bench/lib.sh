@@ -132,11 +132,8 @@ transactions() { sed -n 's/.*transactions: *\([0-9]*\) *(\([0-9.]*\) per sec.*/\
 
 free_port() { python3 -c 'import socket; s=socket.socket(); s.bind(("127.0.0.1",0)); print(s.getsockname()[1])'; }
 
-# host_of [HOST:]PORT: the functions below accept HOST:PORT wherever they take a PORT.
-host_of() { if [[ $1 = *:* ]]; then echo "${1%:*}"; else echo 127.0.0.1; fi; }
-
 # sql PORT STATEMENT, as root of a server of ours.
-sql() { mariadb -h"$(host_of "$1")" -P"${1#*:}" -uroot -N -e "$2"; }
+sql() { mariadb -h127.0.0.1 -P"$1" -uroot -N -e "$2"; }
 
 # wait_sql PORT [STATEMENT WANTED]: until it answers, and so if an answer is wanted.
 wait_sql() {
@@ -153,22 +150,16 @@ wait_sql() {
 mariadb_server() {
   # The package of mariadbd alone lacks the server's account and Galera's scripts.
   need wsrep_sst_rsync mariadb-server
-  local dir=$work/$1 port=$2 address launcher=()
+  local dir=$work/$1 port=$2
   shift 2
-  address=$(host_of "$port")
-  if [ "$address" != 127.0.0.1 ]; then
-    # The server runs in the network namespace that is named after its address. MariaDB has no account for remote clients.
-    launcher=(ip netns exec "$address")
-    set -- --skip-name-resolve --skip-grant-tables "$@"
-  fi
   if [ ! -d "$dir" ]; then
     mkdir "$dir"
     if [ "$(id -un)" != "$server_user" ]; then chown "$server_user" "$dir"; fi
     mariadb-install-db --no-defaults --user="$server_user" --datadir="$dir" \
       --auth-root-authentication-method=normal >/dev/null 2>&1
   fi
-  "${launcher[@]}" mariadbd --no-defaults --user="$server_user" --datadir="$dir" --port="${port#*:}" \
-    --bind-address="$address" --socket="$dir/socket" --pid-file="$dir/pid" --innodb-buffer-pool-size=512M \
+  mariadbd --no-defaults --user="$server_user" --datadir="$dir" --port="$port" \
+    --bind-address=127.0.0.1 --socket="$dir/socket" --pid-file="$dir/pid" --innodb-buffer-pool-size=512M \
     --max-connections=400 "$@" >>"$dir.log" 2>&1 &
   pids+=($!)
   wait_sql "$port" || {
@@ -192,11 +183,11 @@ mysql_server() {
   wait_sql "$2"
 }
 
-galera_ports=() galera_group=() galera_hosts=(127.0.0.1 127.0.0.1 127.0.0.1)
+galera_ports=() galera_group=()
 
 # galera_server I ADDRESS: the server of that number joins the cluster of that address (gcomm:// begins one).
 galera_server() {
-  local host=${galera_hosts[$1]}
+  local host=127.0.0.1
   mariadb_server "galera$1" "${galera_ports[$1]}" --binlog-format=ROW --innodb-autoinc-lock-mode=2 --wsrep-on=ON \
     --wsrep-provider=/usr/lib/galera/libgalera_smm.so --wsrep-cluster-address="$2" \
     --wsrep-node-address="$host" --wsrep-sst-method=rsync --wsrep-slave-threads=4 \
@@ -217,7 +208,7 @@ galera_synced() {
 # What galera_server takes to join the others.
 galera_others() {
   local IFS=, hosts=() i
-  for i in 0 1 2; do hosts+=("${galera_hosts[i]}:${galera_group[i]}"); done
+  for i in 0 1 2; do hosts+=("127.0.0.1:${galera_group[i]}"); done
   echo "gcomm://${hosts[*]}"
 }
 
@@ -230,7 +221,7 @@ galera_up() {
   need rsync rsync
   local i
   for i in 0 1 2; do
-    if [ "${galera_hosts[i]}" = 127.0.0.1 ]; then galera_ports[i]=$(free_port); else galera_ports[i]=${galera_hosts[i]}:3306; fi
+    galera_ports[i]=$(free_port)
     galera_group[i]=$(free_port)
   done
   galera_server 0 gcomm://

@@ -2,7 +2,7 @@
 # Compares the throughput and latency of Borealis with MySQL 8.0, MariaDB and a three-node Galera cluster on this machine.
 # The result is a page and a chart.
 #
-#   bench/run.sh [--seconds 10] [--threads 8] [--rows 10000] [--warehouses 3] [--rounds 3] [--network loopback|zones]
+#   bench/run.sh [--seconds 10] [--threads 8] [--rows 10000] [--rounds 3]
 #                [--subjects single,multi,multi-small,multi-locks,mysql,mariadb,galera,sync]
 #                [--tests oltp_point_select,oltp_update_index,oltp_write_only,oltp_read_write,one_client,hot_row,oltp_insert]
 #                [--binary FILE] [--output bench/results.md]
@@ -13,36 +13,25 @@
 # writers instead of three, and need at least as many --threads. multi-small has three storage nodes, as Galera has three copies.
 #
 # Tests: the oltp_ tests are sysbench's, and choose every row equally often with a suffix, as in oltp_write_only:uniform.
-# one_client is oltp_update_index with one thread. In hot_row, 32 clients increment one row. tpcc is go-tpc's TPC-C without
-# think time, and needs Go.
+# one_client is oltp_update_index with one thread. In hot_row, 32 clients increment one row.
 #
-# --network zones puts the servers into three network namespaces with a delay between them (bench/zones.sh). It needs root, and
-# applies to single, multi, multi-locks, galera and sync. --binary uses that borealis-node instead of building one.
+# --binary uses that borealis-node instead of building one.
 #
 # Only one subject runs at a time. Each round starts every subject again, and every second round reverses their order, so that
 # a slow period of the machine affects all subjects alike. A sysbench test counts only if Borealis has read no block in it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-if [[ " $* " = *" --network zones "* && -z ${BENCH_ISOLATED:-} ]]; then
-  # Downloads and builds must happen before the network is isolated.
-  BENCH_ISOLATED=prepare bench/run.sh "$@"
-  BENCH_ISOLATED=run exec unshare --net --mount bench/run.sh "$@"
-fi
-
-seconds=10 threads=8 rows=10000 warehouses=3 rounds=3 network=loopback binary='' output=bench/results.md
+seconds=10 threads=8 rows=10000 rounds=3 binary='' output=bench/results.md
 subjects=single,multi,multi-small,multi-locks,mysql,mariadb,galera,sync
 tests=oltp_point_select,oltp_update_index,oltp_write_only,oltp_read_write,one_client,hot_row,oltp_insert
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
-# shellcheck source=bench/zones.sh
-. bench/zones.sh
-options "seconds threads rows warehouses rounds network subjects tests binary output" "$@"
+options "seconds threads rows rounds subjects tests binary output" "$@"
 need sysbench sysbench
 need mariadb mariadb-client
 samples=$work/samples.jsonl
-tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/bench
-settings=(--seconds "$seconds" --threads "$threads" --rows "$rows" --warehouses "$warehouses")
+settings=(--seconds "$seconds" --threads "$threads" --rows "$rows")
 
 joined() {
   local IFS=,
@@ -51,7 +40,7 @@ joined() {
 
 # measure SUBJECT ARGUMENT...: runs the tests against `writers`, and counts the CPU time of `processes`.
 measure() {
-  PATH=$tools:$PATH MYSQL_PWD=$password python3 bench/throughput measure "${settings[@]}" --tests "$tests" --round "$round" \
+  MYSQL_PWD=$password python3 bench/throughput measure "${settings[@]}" --tests "$tests" --round "$round" \
     --user "$user" --writers "$(joined "${writers[@]}")" --pids "$(joined "${processes[@]}")" --subject "$@" >>"$samples"
 }
 
@@ -74,20 +63,11 @@ print(",".join("127.0.0.1:%d" % node["http"] for node in json.load(sys.stdin)["s
   rm -rf "$data"
 }
 
-# zoned SUBJECT MODE ARGUMENT...
-zoned() {
-  borealis_in_zones "${@:2}"
-  processes=("${pids[@]}")
-  measure "$1" --storage-http "$(joined "${storage_http[@]}")"
-  stop_servers
-  rm -r "$work/zones"
-}
-
 # peer SUBJECT PORT...: measures the servers of `pids`, and stops them.
 peer() {
   local port
   user=root password='' writers=() processes=("${pids[@]}")
-  for port in "${@:2}"; do writers+=("$(host_of "$port"):${port#*:}"); done
+  for port in "${@:2}"; do writers+=("127.0.0.1:$port"); done
   measure "$1"
   stop_servers
 }
@@ -117,47 +97,30 @@ galera() {
 }
 
 if [ -n "$binary" ]; then node=$binary; fi
-if [ "${BENCH_ISOLATED:-}" != run ]; then
-  if [[ -z $binary && ,$subjects =~ ,(single|multi) ]]; then build; fi
-  if [[ ,$tests, = *,tpcc,* && ! -x $tools/go-tpc ]]; then
-    need go golang
-    GOBIN=$tools GOFLAGS=-modcacherw go install github.com/pingcap/go-tpc/cmd/go-tpc@v1.0.7
-  fi
-fi
-if [ "${BENCH_ISOLATED:-}" = prepare ]; then exit; fi
-if [ "$network" = zones ]; then
-  trap 'finish; zones_down' EXIT
-  zones_up
-  round_trip=$(zone_round_trip 0)
-fi
+if [[ -z $binary && ,$subjects =~ ,(single|multi) ]]; then build; fi
 
 for round in $(seq "$rounds"); do
   order=${subjects//,/$'\n'}
   ((round % 2)) || order=$(tac <<<"$order")
   for subject in $order; do
     mode=${subject%%-*}-master
-    case $network:$subject in
-      loopback:single | loopback:multi) playground "$mode" "$mode" ;;
-      loopback:multi-[2-9] | loopback:multi-1[0-6]) instances=${subject#*-} playground "$mode-${subject#*-}" "$mode" ;;
-      loopback:multi-small) nodes=3 playground "$mode-small" "$mode" ;;
-      loopback:multi-locks) playground "$mode-locks" "$mode" parameters 'borealis_row_locks: CLUSTER' ;;
-      loopback:single-tls | loopback:multi-tls) playground "$mode-tls" "$mode" spec 'tls: {betweenNodes: Required}' ;;
-      loopback:single-archive | loopback:multi-archive) playground "$mode-archive" "$mode" spec 'backtrackWindow: 1h' ;;
-      loopback:mariadb | loopback:mysql) standalone "$subject" ;;
-      zones:single | zones:multi) zoned "$mode" "$mode" ;;
-      zones:multi-locks) zoned "$mode-locks" "$mode" --parameter borealis_row_locks=CLUSTER ;;
-      loopback:galera | zones:galera) galera galera 0 ;;
-      loopback:sync | zones:sync) galera galera-sync 1 ;;
+    case $subject in
+      single | multi) playground "$mode" "$mode" ;;
+      multi-[2-9] | multi-1[0-6]) instances=${subject#*-} playground "$mode-${subject#*-}" "$mode" ;;
+      multi-small) nodes=3 playground "$mode-small" "$mode" ;;
+      multi-locks) playground "$mode-locks" "$mode" parameters 'borealis_row_locks: CLUSTER' ;;
+      single-tls | multi-tls) playground "$mode-tls" "$mode" spec 'tls: {betweenNodes: Required}' ;;
+      single-archive | multi-archive) playground "$mode-archive" "$mode" spec 'backtrackWindow: 1h' ;;
+      mariadb | mysql) standalone "$subject" ;;
+      galera) galera galera 0 ;;
+      sync) galera galera-sync 1 ;;
       *)
-        echo "subject $subject is not available with --network $network; see --help" >&2
+        echo "there is no subject $subject; see --help" >&2
         exit 2
         ;;
     esac
-    # A cluster keeps running when one link fails, so the result would be wrong without any error.
-    if [ "$network" = zones ]; then for link in 0 1 2; do zone_round_trip $link >/dev/null; done; fi
   done
 done
 
-python3 bench/throughput report "${settings[@]}" --samples "$samples" --machine "$(machine)" \
-  ${round_trip:+--round-trip "$round_trip"} --output "$output"
+python3 bench/throughput report "${settings[@]}" --samples "$samples" --machine "$(machine)" --output "$output"
 cat "$output"

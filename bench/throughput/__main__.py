@@ -33,7 +33,7 @@ def measure(arguments: argparse.Namespace, settings: Settings) -> None:
 
 def report(arguments: argparse.Namespace, settings: Settings) -> None:
     samples = [Sample(**json.loads(line)) for line in arguments.samples.read_text().splitlines()]
-    Report(samples, settings).write(arguments.output, arguments.machine, arguments.round_trip)
+    Report(samples, settings).write(arguments.output, arguments.machine)
 
 
 def main() -> None:
@@ -57,7 +57,6 @@ def main() -> None:
     reporting.set_defaults(command=report)
     reporting.add_argument("--samples", type=Path, required=True)
     reporting.add_argument("--machine", required=True)
-    reporting.add_argument("--round-trip", type=float)
     reporting.add_argument("--output", type=Path, required=True)
 
     arguments = parser.parse_args()

@@ -12,7 +12,6 @@ class Settings:
     seconds: int
     threads: int
     rows: int
-    warehouses: int
 
 
 @dataclass

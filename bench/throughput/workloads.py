@@ -3,7 +3,6 @@
 import itertools
 import re
 import statistics
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,7 +15,6 @@ if TYPE_CHECKING:
 
 SYSBENCH_TABLES = 4
 WARM_ATTEMPTS = 4
-TPCC_TABLES = "warehouse district customer history new_order orders order_line stock item".split()
 
 
 @dataclass
@@ -36,9 +34,7 @@ class Workloads:
 
     def run(self, sample: Sample) -> None:
         """Runs the sample's test and stores the measurements in the sample."""
-        if sample.test == "tpcc":
-            self.tpcc(sample)
-        elif sample.test == "hot_row":
+        if sample.test == "hot_row":
             self.hot_row(sample)
         elif sample.test == "one_client":
             self.oltp(sample, "oltp_update_index", 1)
@@ -62,10 +58,8 @@ class Workloads:
                 sample.threads[name] = sample.threads.get(name, 0) + used
 
     def sysbench(self, script: str, writers: list[Address], *arguments: str) -> str:
-        # sysbench spreads its threads over all combinations of the hosts and ports. One of the lists has a single entry.
-        hosts = ",".join(dict.fromkeys(writer.host for writer in writers))
-        ports = ",".join(dict.fromkeys(str(writer.port) for writer in writers))
-        login = [f"--mysql-host={hosts}", f"--mysql-port={ports}", f"--mysql-db={DATABASE}"]
+        ports = ",".join(str(writer.port) for writer in writers)
+        login = ["--mysql-host=127.0.0.1", f"--mysql-port={ports}", f"--mysql-db={DATABASE}"]
         login += [f"--mysql-user={self.servers.user}", f"--mysql-password={self.servers.password}"]
         return output_of("sysbench", script, *login, "--mysql-ignore-errors=1213,1205,1020", *arguments)
 
@@ -121,40 +115,6 @@ class Workloads:
             return outcome
 
         self.measure(sample, load)
-
-    def go_tpc(self, writer: Address, *arguments: str) -> str:
-        login = ["-H", writer.host, "-P", str(writer.port), "-U", self.servers.user, "-p", self.servers.password]
-        warehouses = ["--warehouses", str(self.settings.warehouses)]
-        return output_of("go-tpc", "tpcc", *login, "-D", DATABASE, *warehouses, *arguments)
-
-    def tpcc(self, sample: Sample) -> None:
-        writers = self.servers.writers
-        self.go_tpc(writers[0], "--threads", "2", "prepare", "--no-check")
-        self.warm(TPCC_TABLES)
-
-        def client(position: int) -> str:
-            threads = len(range(position, self.settings.threads, len(writers)))
-            limits = ["--threads", str(threads), "--time", f"{self.settings.seconds}s"]
-            return self.go_tpc(writers[position], *limits, "--ignore-error", "--silence", "run")
-
-        def load() -> Outcome:
-            with ThreadPoolExecutor(len(writers)) as pool:
-                text = "".join(pool.map(client, range(min(len(writers), self.settings.threads))))
-            counts = re.findall(r"\[Summary\] (\w+) .*Count: (\d+)", text)
-            errors = sum(int(count) for name, count in counts if name.endswith("_ERR"))
-            commits = sum(int(count) for _, count in counts) - errors
-            metrics = {"rate": commits / self.settings.seconds}
-            for rank in (50, 99):
-                latencies = re.findall(rf"\[Summary\] NEW_ORDER - .* {rank}th\(ms\): ([\d.]+)", text)
-                metrics[f"p{rank}"] = max(map(float, latencies))
-            return Outcome(commits, errors, metrics)
-
-        self.measure(sample, load)
-        report = self.go_tpc(writers[0], "check")
-        sample.metrics["consistent"] = "failed" not in report
-        # Another database's wrong total is a result. Any failure of Borealis, or of a query, ends the benchmark.
-        if "failed" in report and (self.servers.storage_http or "but got" not in report):
-            raise SystemExit(f"{sample.subject} failed a consistency check of TPC-C:\n{report[-2000:]}")
 
 
 def percentile(histogram: list[tuple[float, int]], rank: int) -> float:
