@@ -239,12 +239,14 @@ docker-test: ## Build the root Dockerfile on a Docker engine without a network, 
 	@.ci/setup e2e image
 	@$(stage) $@ 5400 e2e/docker.sh
 
-compat-check: suite-tools ## Compare a sample of results with MySQL 8.0; needs MYSQL_HOME or micromamba
-	@if [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
-	  $(stage) $@ 900 python3 compat --parts statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
-	  && $(stage) $@-cases 600 python3 compat --parts cases --check \
-	  && $(stage) $@-workloads 900 python3 compat --parts parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
-	  && $(stage) $@-binary-log 600 python3 compat --parts binary-log,replication --check; \
+compat-check: suite-tools ## Fail if a sample differs from MySQL 8.0 in an unknown way; ONLY=names selects comparisons, and SEED=x and COUNT=N generate other cases; needs MYSQL_HOME or micromamba
+	@if [ -n "$(ONLY)" ]; then \
+	  python3 compat --check --comparisons $(ONLY) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)); \
+	  elif [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
+	  $(stage) $@ 900 python3 compat --comparisons statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
+	  && $(stage) $@-cases 600 python3 compat --comparisons cases --check \
+	  && $(stage) $@-workloads 900 python3 compat --comparisons parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
+	  && $(stage) $@-binary-log 600 python3 compat --comparisons binary-log,replication --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 
 aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a network namespace; needs micromamba
@@ -330,13 +332,8 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 	@if [ "$(MODE)" = kubernetes ]; then RESTORES=$(N) FAULT_SEED=$(SEED) $(MAKE) e2e ONLY=bootstrap/test_point_in_time_restore.py; else \
 	  $(TARGET)/debug/e2e-check restore --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
 
-
-compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,migration-histories,replicated-migrations,replication,blue-green
-	@python3 compat $(if $(PARTS),--parts $(PARTS))
-
-compat-part: suite-tools ## Fail if the comparisons of PARTS find an unknown difference; SEED=x and COUNT=N generate other cases
-	$(if $(PARTS),,$(error name a comparison, such as PARTS=random))
-	@python3 compat --check --parts $(PARTS) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
+compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: ONLY=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,migration-histories,replicated-migrations,replication,blue-green
+	@python3 compat $(if $(ONLY),--comparisons $(ONLY))
 
 compat-tools: suite-tools
 	@.ci/setup lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip

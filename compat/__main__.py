@@ -1,7 +1,7 @@
 """Runs the same tests on Borealis and MySQL 8.0, and writes docs/internals/compatibility-results.md.
 
-The page keeps the last results of every other part. A part's differences are in target/compat/PART.log, and their causes
-are counted in PART.md.
+The page keeps the last results of every other comparison. A comparison's differences are in target/compat/COMPARISON.log, and their causes
+are counted in COMPARISON.md.
 """
 
 import argparse
@@ -14,8 +14,8 @@ from collections import Counter
 from pathlib import Path
 
 import gate
-import parts
 import pieces
+import runner
 from comparison import NO_REFERENCE
 from explanations import explain, rules
 from page import put
@@ -41,9 +41,9 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python3 compat", description=__doc__)
     add, add_mode = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
     add(
-        "--parts",
-        default=",".join(parts.TITLES),
-        help=f"a comma-separated list of: {', '.join(parts.TITLES)}; or of these pieces, which keep the page: "
+        "--comparisons",
+        default=",".join(runner.TITLES),
+        help=f"a comma-separated list of: {', '.join(runner.TITLES)}; or of these pieces, which keep the page: "
         + ", ".join(pieces.SUITE_OF_PIECE),
     )
     add("--only", default="", metavar="REGEX", help="run the matching scripts of MariaDB's suite, and keep the page")
@@ -61,38 +61,48 @@ def parse_options() -> argparse.Namespace:
     )
     add_mode("--update", action="store_true", help="run the sample of --check, and rewrite its list in compat/known")
     options = parser.parse_args()
-    options.parts, options.is_sample = options.parts.split(","), options.check or options.update
+    options.comparisons, options.is_sample = options.comparisons.split(","), options.check or options.update
     if options.is_sample:
         options.only = options.only or SAMPLE_SCRIPTS
-        options.parts = pieces.expand(options.parts)
-    for part in options.parts:
-        if pieces.suite_of(part) not in parts.TITLES:
-            parser.error(f"there is no part {part}")
-        if options.update and not has_list(part, options):
-            parser.error(f"only the default sample of {part} has a list; leave out --seed, --count and --only")
+        options.comparisons = pieces.expand(options.comparisons)
+    for comparison in options.comparisons:
+        if pieces.suite_of(comparison) not in runner.TITLES:
+            parser.error(f"there is no comparison {comparison}")
+        if options.update and not has_list(comparison, options):
+            parser.error(f"only the default sample of {comparison} has a list; leave out --seed, --count and --only")
     return options
 
 
-def has_list(part: str, options: argparse.Namespace) -> bool:
-    if part in WORKLOADS:
-        return (options.seed, parts.case_count(part, options)) == (DEFAULT_SEED, WORKLOADS[part].check_count)
-    return part != "statements" or options.only == SAMPLE_SCRIPTS
+def has_list(comparison: str, options: argparse.Namespace) -> bool:
+    if comparison in WORKLOADS:
+        return (options.seed, runner.case_count(comparison, options)) == (
+            DEFAULT_SEED,
+            WORKLOADS[comparison].check_count,
+        )
+    return comparison != "statements" or options.only == SAMPLE_SCRIPTS
 
 
-def write_details(part: str, report: Report) -> None:
-    explained = [(one, explain(part, one)) for one in report.differences]
+def write_details(comparison: str, report: Report) -> None:
+    explained = [(one, explain(comparison, one)) for one in report.differences]
     log = (f"{one}\n  cause: {rule.why if rule else 'unexplained'}\n\n" for one, rule in explained)
-    (KEPT / f"{part}.log").write_text("".join(log))
+    (KEPT / f"{comparison}.log").write_text("".join(log))
     causes = Counter(
         f"{rule.why} | {rule.kind}" if rule else "An earlier difference. |" if one.follows else "Unexplained. |"
         for one, rule in explained
     )
-    lines = [f"# {parts.title_of(part)}", "", *report.notes, "", "| Differences | Cause | Category |", "|---:|---|---|"]
+    lines = [
+        f"# {runner.title_of(comparison)}",
+        "",
+        *report.notes,
+        "",
+        "| Differences | Cause | Category |",
+        "|---:|---|---|",
+    ]
     lines += [f"| {count:,} | {cause} |" for cause, count in causes.most_common()]
     used = {rule for _, rule in explained}
-    if unused := [f"- {rule.why}" for rule in rules(part) if rule not in used]:
+    if unused := [f"- {rule.why}" for rule in rules(comparison) if rule not in used]:
         lines += ["", "Rules that matched nothing in this run:", "", *unused]
-    (KEPT / f"{part}.md").write_text("\n".join(lines) + "\n")
+    (KEPT / f"{comparison}.md").write_text("\n".join(lines) + "\n")
 
 
 def describe_checkout() -> str:
@@ -101,59 +111,69 @@ def describe_checkout() -> str:
     return run("git", "-C", ROOT, "rev-parse", "--short=8", "HEAD").strip() + ("+" if changes.strip() else "")
 
 
-def measure(part: str, options: argparse.Namespace, tools: Tools) -> Report:
-    saved = KEPT / f"{part}.json"
-    if part in pieces.PIECES:
-        report = combine_pieces(parts.TITLES[part], [measure(piece, options, tools) for piece in pieces.PIECES[part]])
+def measure(comparison: str, options: argparse.Namespace, tools: Tools) -> Report:
+    saved = KEPT / f"{comparison}.json"
+    if comparison in pieces.PIECES:
+        report = combine_pieces(
+            runner.TITLES[comparison], [measure(piece, options, tools) for piece in pieces.PIECES[comparison]]
+        )
     elif options.again:
         report = Report.load(saved)
     else:
         commit = describe_checkout()
         reference = (
-            "" if part in ("drivers", "migrations", "blue-green") else f"MySQL {mysql_version(mysql_home(KEPT))}, "
+            ""
+            if comparison in ("drivers", "migrations", "blue-green")
+            else f"MySQL {mysql_version(mysql_home(KEPT))}, "
         )
-        if part in ("replicated-migrations", "migration-histories"):
+        if comparison in ("replicated-migrations", "migration-histories"):
             reference = f"MySQL {' and '.join(mysql_version(mysql_home(KEPT, one)) for one in MYSQL_RELEASES)}, "
-        report = parts.run(part, options, tools)
+        report = runner.run(comparison, options, tools)
         report.origin = f"{reference}{time.strftime('%Y-%m-%d')} | {commit}"
         report.save(saved)
-    write_details(part, report)
+    write_details(comparison, report)
     print(report.row, flush=True)
     return report
 
 
-def passes(part: str, options: argparse.Namespace, tools: Tools) -> bool:
+def passes(comparison: str, options: argparse.Namespace, tools: Tools) -> bool:
     def check(*, no_cache: bool) -> gate.Problems:
-        report = measure(part, argparse.Namespace(**vars(options) | {"no_cache": no_cache}), tools)
-        if has_list(part, options):
-            known = gate.KnownDifferences.load(part)
-            problems = gate.check_list(part, report, known)
+        report = measure(comparison, argparse.Namespace(**vars(options) | {"no_cache": no_cache}), tools)
+        if has_list(comparison, options):
+            known = gate.KnownDifferences.load(comparison)
+            problems = gate.check_list(comparison, report, known)
         else:
-            problems = gate.check_rules(part, report, parts.case_count(part, options) if part in WORKLOADS else 1)
+            problems = gate.check_rules(
+                comparison, report, runner.case_count(comparison, options) if comparison in WORKLOADS else 1
+            )
         for text in problems.values():
-            print(f"{part}: {text}", flush=True)
+            print(f"{comparison}: {text}", flush=True)
         return problems
 
     def check_again() -> gate.Problems:
-        parts.say(f"{part}: running again, to see whether the host's load has caused this")
+        runner.say(f"{comparison}: running again, to see whether the host's load has caused this")
         return check(no_cache=True)
 
     # Rules explain what the load can cause, so a sample without a list needs no second run.
-    repeatable = LOAD_DEPENDENT.get(pieces.suite_of(part)) if has_list(part, options) and not options.again else None
+    repeatable = (
+        LOAD_DEPENDENT.get(pieces.suite_of(comparison)) if has_list(comparison, options) and not options.again else None
+    )
     problems = gate.confirm(check(no_cache=options.no_cache), repeatable, check_again)
-    if problems and has_list(part, options):
-        print(f"{part}: FAILED. If the change is intended, run `python3 compat --parts {part} --update`.")
+    if problems and has_list(comparison, options):
+        print(
+            f"{comparison}: FAILED. If the change is intended, run `python3 compat --comparisons {comparison} --update`."
+        )
     elif problems:
-        print(f"{part}: FAILED. Fix each difference, or explain it in compat/differences.toml.")
+        print(f"{comparison}: FAILED. Fix each difference, or explain it in compat/differences.toml.")
     return not problems
 
 
-def update(part: str, report: Report) -> None:
-    path = gate.DIRECTORY / f"{part}.toml"
+def update(comparison: str, report: Report) -> None:
+    path = gate.DIRECTORY / f"{comparison}.toml"
     previous = gate.KnownDifferences.parse(path.read_text()) if path.exists() else gate.KnownDifferences(0)
     # The number of tests that run in another project's suite varies slightly between hosts.
-    minimum = report.cases if part in WORKLOADS else report.cases - report.cases // 100
-    path.write_text(gate.updated(part, report, minimum, previous).render(part))
+    minimum = report.cases if comparison in WORKLOADS else report.cases - report.cases // 100
+    path.write_text(gate.updated(comparison, report, minimum, previous).render(comparison))
 
 
 def main() -> None:
@@ -168,15 +188,15 @@ def main() -> None:
     # Workers start servers too, and inherit that handler only through a fork.
     multiprocessing.set_start_method("fork")
     if options.check:
-        if failed := [part for part in options.parts if not passes(part, options, tools)]:
-            raise SystemExit(f"these parts failed: {', '.join(failed)}")
+        if failed := [comparison for comparison in options.comparisons if not passes(comparison, options, tools)]:
+            raise SystemExit(f"these comparisons failed: {', '.join(failed)}")
         return
-    for part in options.parts:
-        report = measure(part, options, tools)
+    for comparison in options.comparisons:
+        report = measure(comparison, options, tools)
         if options.update:
-            update(part, report)
-        elif not options.only and part in parts.TITLES:
-            put(options.output, [*parts.TITLES.values()], f"{report.row} {report.origin} |")
+            update(comparison, report)
+        elif not options.only and comparison in runner.TITLES:
+            put(options.output, [*runner.TITLES.values()], f"{report.row} {report.origin} |")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Assertions for the parts that end at their first difference."""
+"""Assertions for the comparisons that end at their first difference."""
 
 import time
 from typing import TYPE_CHECKING

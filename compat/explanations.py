@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 FIELDS = ("file", "sql", "answer", "verdict", "mysql", "borealis")
 KINDS = {"not there yet": "Borealis limitation", "about the server": "MySQL-specific"}
-# The parts that use another part's rules.
+# The comparisons that use another comparison's rules.
 SECTIONS = {"cluster-schedules": "schedules", **SUITE_OF_PIECE}
 
 
@@ -43,15 +43,15 @@ def parse_rule(entry: dict[str, Any]) -> Rule:
 
 
 @cache
-def rules(part: str) -> list[Rule]:
+def rules(comparison: str) -> list[Rule]:
     sections = tomllib.loads(Path(__file__).with_name("differences.toml").read_text())
-    return [parse_rule(entry) for entry in sections.get(SECTIONS.get(part, part), ())]
+    return [parse_rule(entry) for entry in sections.get(SECTIONS.get(comparison, comparison), ())]
 
 
-def explain(part: str, difference: Difference) -> Rule | None:
+def explain(comparison: str, difference: Difference) -> Rule | None:
     """Returns the first rule that matches."""
     # The causes that are known for literals explain an error with parameters, but not a wrong result.
-    shared = rules("random") if part == "parameters" and "error" in difference.found else []
-    if part == "replicated-migrations":
+    shared = rules("random") if comparison == "parameters" and "error" in difference.found else []
+    if comparison == "replicated-migrations":
         shared = rules("refusals")
-    return next((rule for rule in rules(part) + shared if rule.matches(difference)), None)
+    return next((rule for rule in rules(comparison) + shared if rule.matches(difference)), None)

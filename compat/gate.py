@@ -1,6 +1,6 @@
-"""Decides whether a part passes `--check`.
+"""Decides whether a comparison passes `--check`.
 
-A part's default sample must show exactly the differences in known/PART.toml. For any other sample, a rule of
+A comparison's default sample must show exactly the differences in known/COMPARISON.toml. For any other sample, a rule of
 differences.toml must explain each difference.
 
 If a listed difference depends on chance, move it to the list's table `optional`. An update leaves it there. MariaDB's
@@ -48,11 +48,14 @@ class KnownDifferences:
         return KnownDifferences(content["minimum_cases"], required, optional)
 
     @staticmethod
-    def load(part: str) -> KnownDifferences:
-        return KnownDifferences.parse((DIRECTORY / f"{part}.toml").read_text())
+    def load(comparison: str) -> KnownDifferences:
+        return KnownDifferences.parse((DIRECTORY / f"{comparison}.toml").read_text())
 
-    def render(self, part: str) -> str:
-        lines = [f"# Written by `python3 compat --parts {part} --update`.", f"minimum_cases = {self.minimum_cases}"]
+    def render(self, comparison: str) -> str:
+        lines = [
+            f"# Written by `python3 compat --comparisons {comparison} --update`.",
+            f"minimum_cases = {self.minimum_cases}",
+        ]
         for name, keys in (("required", self.required), ("optional", self.optional)):
             cases = defaultdict(list)
             for kind, case in sorted(keys, key=natural_order):
@@ -75,14 +78,14 @@ def render_array(name: str, values: list[str]) -> str:
     return "\n".join([f"{name} = [", *(f"  {line}" for line in lines), "]"])
 
 
-def gate_of(part: str, difference: Difference) -> str:
+def gate_of(comparison: str, difference: Difference) -> str:
     """A rule can make a result optional or ignored, but never an error or a lost connection to Borealis."""
-    rule = explain(part, difference)
+    rule = explain(comparison, difference)
     return rule.gate if rule and not re.match(r"(no )?error \d|no answer$", difference.found) else "required"
 
 
-def gated(part: str, differences: Iterable[Difference]) -> dict[Key, Difference]:
-    return {(one.kind, one.case): one for one in differences if gate_of(part, one) != "ignored"}
+def gated(comparison: str, differences: Iterable[Difference]) -> dict[Key, Difference]:
+    return {(one.kind, one.case): one for one in differences if gate_of(comparison, one) != "ignored"}
 
 
 def count_problems(report: Report, minimum: int) -> Problems:
@@ -91,16 +94,16 @@ def count_problems(report: Report, minimum: int) -> Problems:
     return {(TOO_FEW_CASES, ""): f"compared {report.cases} cases, but expected at least {max(minimum, 1)}"}
 
 
-def check_list(part: str, report: Report, known: KnownDifferences) -> Problems:
-    found = gated(part, report.differences)
+def check_list(comparison: str, report: Report, known: KnownDifferences) -> Problems:
+    found = gated(comparison, report.differences)
     listed = known.required | known.optional
     new = {key: f"not listed: {one}" for key, one in found.items() if key not in listed}
     gone = {key: f"listed, but no longer occurs: {key[1]}: {key[0]}" for key in sorted(known.required - found.keys())}
     return count_problems(report, known.minimum_cases) | new | gone
 
 
-def check_rules(part: str, report: Report, minimum: int) -> Problems:
-    unexplained = (one for one in report.differences if not one.follows and not explain(part, one))
+def check_rules(comparison: str, report: Report, minimum: int) -> Problems:
+    unexplained = (one for one in report.differences if not one.follows and not explain(comparison, one))
     return count_problems(report, minimum) | {(one.kind, one.case): f"unexplained: {one}" for one in unexplained}
 
 
@@ -112,8 +115,8 @@ def confirm(problems: Problems, repeatable_kinds: str | None, check_again: Calla
     return {key: text for key, text in second.items() if key in problems or not re.search(repeatable_kinds, key[0])}
 
 
-def updated(part: str, report: Report, minimum: int, previous: KnownDifferences) -> KnownDifferences:
+def updated(comparison: str, report: Report, minimum: int, previous: KnownDifferences) -> KnownDifferences:
     """Keeps the optional entries, because one run cannot show that they are gone."""
-    found = gated(part, report.differences)
-    optional = previous.optional | {key for key, one in found.items() if gate_of(part, one) == "optional"}
+    found = gated(comparison, report.differences)
+    optional = previous.optional | {key for key, one in found.items() if gate_of(comparison, one) == "optional"}
     return KnownDifferences(minimum, found.keys() - optional, optional)

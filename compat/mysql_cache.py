@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 COMPAT = Path(__file__).parent
 # These have the pinned versions, MySQL's options, and the format of an entry.
-SHARED_SOURCES = ("suites.py", "servers.py", "parts.py", "mysql_cache.py")
+SHARED_SOURCES = ("suites.py", "servers.py", "runner.py", "mysql_cache.py")
 HOST_FILES = (Path("/etc/os-release"), Path("/usr/share/zoneinfo/tzdata.zi"))
 
 
@@ -49,7 +49,7 @@ GO, JAVA, NODE, PHP = ("go", "version"), ("java", "-version"), ("node", "--versi
 DEBIAN_TOOLS = ("dpkg-query", "--show", *DEBIAN)
 APPLICATIONS, TOOLS = ("applications.py", "programs/*"), ("tools.py", "toolbox/*", "cases/schema.sql")
 DEBIAN_CHANGELOGS = "tools/debian/usr/share/doc/*/changelog.Debian.gz"
-# By part, or by the suite of a piece.
+# By comparison, or by the suite of a piece.
 INPUTS = {
     "django": Inputs(installed=python_packages("python", "asgiref", "sqlparse")),
     "sqlalchemy": Inputs(installed=python_packages("python", "greenlet", "typing_extensions")),
@@ -78,8 +78,8 @@ INPUTS = {
 }
 
 
-def inputs_of(part: str) -> Inputs | None:
-    return INPUTS.get(part) or INPUTS.get(pieces.suite_of(part))
+def inputs_of(comparison: str) -> Inputs | None:
+    return INPUTS.get(comparison) or INPUTS.get(pieces.suite_of(comparison))
 
 
 def file_digests(directory: Path, patterns: Sequence[str]) -> Iterator[tuple[str, str]]:
@@ -94,10 +94,10 @@ def program_version(command: Sequence[str]) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
 
 
-def entry_path(part: str, mysql_version: str, inputs: Inputs, installed: Path, sources: Path = COMPAT) -> Path:
+def entry_path(comparison: str, mysql_version: str, inputs: Inputs, installed: Path, sources: Path = COMPAT) -> Path:
     """The suite must already be installed."""
     key = {
-        "selection": pieces.selection(part),
+        "selection": pieces.selection(comparison),
         "sources": list(file_digests(sources, [*SHARED_SOURCES, *inputs.sources])),
         "installed": list(file_digests(installed, inputs.installed)),
         "versions": [sys.version, *map(program_version, inputs.versions)],
@@ -105,7 +105,7 @@ def entry_path(part: str, mysql_version: str, inputs: Inputs, installed: Path, s
     }
     digest = hashlib.sha256(json.dumps(key).encode()).hexdigest()[:32]
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    return cache / "borealis/mysql-results" / f"{part}-{mysql_version}-{digest}.json"
+    return cache / "borealis/mysql-results" / f"{comparison}-{mysql_version}-{digest}.json"
 
 
 def load(entry: Path) -> Outcome | None:

@@ -1,6 +1,6 @@
-"""Writes docs/internals/compatibility-results.md: a table row for each part.
+"""Writes docs/internals/compatibility-results.md: a table row for each comparison.
 
-The page itself keeps them: a run of some parts puts in what these have found, and leaves the others as they are.
+The page itself keeps them: a run of some comparisons puts in what these have found, and leaves the others as they are.
 """
 
 import re
@@ -20,7 +20,7 @@ values may differ after the twelfth digit. Every difference counts, even if
 [`compat/differences.toml`](../../compat/differences.toml) explains it or an earlier difference causes it. MariaDB's suite
 leaves out statements that neither server knows, and storage details such as a table's size.
 
-A run also writes `target/compat/PART.md`, which counts the differences by cause. [`compat/known`](../../compat/known) lists
+A run also writes `target/compat/COMPARISON.md`, which counts the differences by cause. [`compat/known`](../../compat/known) lists
 the differences in the samples that CI runs.
 
 If a result with bound parameters differs, the run checks whether MySQL gives Borealis's result with another plan or with
@@ -40,7 +40,7 @@ def about(title: str) -> str:
 
 
 def put(page: Path, titles: Sequence[str], line: str) -> None:
-    """Puts a part's row in its place; `titles` are those of all parts, in their order."""
+    """Puts a comparison's row in its place; `titles` are those of all comparisons, in their order."""
     table = (page.read_text() if page.exists() else "").partition("|---|")[2].splitlines()[1:]
     rows = {about(row): row for row in table if row.startswith("| ")}
     rows[about(line)] = line

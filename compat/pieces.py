@@ -1,6 +1,6 @@
 """Divides the suites that take too long for one CI run into pieces.
 
-A piece is a part with its own list in known/. A suite consists of its pieces and nothing else, so no test is left out.
+A piece is a comparison with its own list in known/. A suite consists of its pieces and nothing else, so no test is left out.
 """
 
 from typing import TYPE_CHECKING
@@ -42,17 +42,17 @@ PIECES = {
 SUITE_OF_PIECE = {piece: suite for suite, pieces in PIECES.items() for piece in pieces}
 
 
-def suite_of(part: str) -> str:
-    """Returns a piece's suite, and any other part unchanged."""
-    return SUITE_OF_PIECE.get(part, part)
+def suite_of(comparison: str) -> str:
+    """Returns a piece's suite, and any other comparison unchanged."""
+    return SUITE_OF_PIECE.get(comparison, comparison)
 
 
-def expand(parts: Iterable[str]) -> list[str]:
+def expand(comparisons: Iterable[str]) -> list[str]:
     """Replaces each divided suite by its pieces."""
-    return list(dict.fromkeys(piece for part in parts for piece in PIECES.get(part, [part])))
+    return list(dict.fromkeys(piece for comparison in comparisons for piece in PIECES.get(comparison, [comparison])))
 
 
-def selection(part: str) -> list[str]:
-    """Returns the members of a piece or of a divided suite. Other parts have none."""
-    pieces = PIECES.get(suite_of(part), {})
-    return [member for piece in expand([part]) for member in pieces.get(piece, "").split()]
+def selection(comparison: str) -> list[str]:
+    """Returns the members of a piece or of a divided suite. Other comparisons have none."""
+    pieces = PIECES.get(suite_of(comparison), {})
+    return [member for piece in expand([comparison]) for member in pieces.get(piece, "").split()]

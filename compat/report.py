@@ -1,4 +1,4 @@
-"""What a run of one part has found."""
+"""What a run of one comparison has found."""
 
 import json
 import re
@@ -40,7 +40,7 @@ class Difference:
 
 @dataclass
 class Report:
-    # The first three cells of the part's row on the results page.
+    # The first three cells of the comparison's row on the results page.
     row: str
     cases: int
     differences: list[Difference] = field(default_factory=list)

@@ -1,4 +1,4 @@
-"""The parts that generate their cases from a seed."""
+"""The comparisons that generate their cases from a seed."""
 
 from collections import Counter
 from dataclasses import replace
@@ -42,21 +42,21 @@ WORKLOADS = {
 }
 
 
-def run(part: str, seed: int, count: int) -> Report:
-    workload = WORKLOADS[part]
-    if part == "replicated-migrations":
+def run(comparison: str, seed: int, count: int) -> Report:
+    workload = WORKLOADS[comparison]
+    if comparison == "replicated-migrations":
         import replicated_migrations
 
         cases = list(replicated_migrations.compare(seed, count))
     else:
         with server_pair(workload.mode, is_small=workload.is_small, has_fixed_plans=True) as servers:
-            cases = list(compare(part, servers, seed, count))
+            cases = list(compare(comparison, servers, seed, count))
     differences = [replace(one, case=str(number)) for number, one in enumerate(cases) if one]
     identical = len(cases) - len(differences)
     verdicts = Counter(one.verdict or verdict(one.found) for one in differences)
     others = "".join(f"; {name}: {number:,}" for name, number in verdicts.most_common())
-    found = f"{identical:,} of {len(cases):,}{' statements' if part == 'random' else others}"
-    share = percent(identical, len(cases), 2 if part == "random" else 1)
+    found = f"{identical:,} of {len(cases):,}{' statements' if comparison == 'random' else others}"
+    share = percent(identical, len(cases), 2 if comparison == "random" else 1)
     return Report(f"| {workload.title}, seed {seed} | {found} | {share} |", len(cases), differences)
 
 
@@ -68,7 +68,7 @@ def verdict(found: str) -> str:
     return "a result differs" if found.startswith("other") else found
 
 
-def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int) -> Iterator[Difference | None]:
+def compare(comparison: str, servers: tuple[MySql, Borealis], seed: int, count: int) -> Iterator[Difference | None]:
     import changes
     import forwarding
     import generated
@@ -95,11 +95,11 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int) -
         "refusals": refusals.compare,
         "transaction-control": transaction_control.compare,
     }
-    if part in on_one_instance:
-        return on_one_instance[part](pair, seed, count)
-    if part == "forwarding":
+    if comparison in on_one_instance:
+        return on_one_instance[comparison](pair, seed, count)
+    if comparison == "forwarding":
         return forwarding.compare(borealis.login, borealis.reader, seed, count)
-    if part == "cluster-schedules":
+    if comparison == "cluster-schedules":
         for writer in borealis.writers:
             Server(writer).connect(None).query("SET GLOBAL borealis_row_locks = 'CLUSTER'")
     return schedules.compare(mysql.login, borealis.writers, seed, count)

@@ -27,7 +27,7 @@ VARIABLES = ROOT / "node/sql/catalog/src/variables/table.txt"
 RESET = "DROP USER tested, carrier; CREATE USER tested; CREATE ROLE carrier"
 # MySQL lacks a few of Aurora's tables and variables, and no account can set its read-only variables.
 NOT_IN_MYSQL = {"1109", "1146", "1193", "1621"}
-HEADER = """# MySQL 8.0's results for the privilege matrix, written by `make compat PARTS=privileges`. Do not edit.
+HEADER = """# MySQL 8.0's results for the privilege matrix, written by `make compat ONLY=privileges`. Do not edit.
 # A statement has its mode (see compat/privileges/statements.txt), text, undo, and each result with the accounts that got it.
 """
 

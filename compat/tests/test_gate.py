@@ -4,8 +4,8 @@ import gate
 import pieces
 from explanations import explain, rules
 from gate import KnownDifferences
-from parts import TITLES
 from report import Difference, Report
+from runner import TITLES
 
 WRONG_ROWS = Difference("other rows", "SELECT 1", case="7")
 WRONG_CODE = Difference("error 1064 for 1062", "INSERT INTO t VALUES (1)", case="8")
@@ -65,11 +65,11 @@ class Lists(TestCase):
     def test_a_list_has_no_column_names(self) -> None:
         self.assertEqual(Difference("other value of concat(a,\nb)").kind, "other value")
 
-    def test_every_part_has_a_list_and_valid_rules(self) -> None:
+    def test_every_comparison_has_a_list_and_valid_rules(self) -> None:
         self.assertEqual({path.stem for path in gate.DIRECTORY.iterdir()}, set(pieces.expand(TITLES)))
-        for part in pieces.expand(TITLES):
-            self.assertGreater(KnownDifferences.load(part).minimum_cases, 0)
-            rules(part)
+        for comparison in pieces.expand(TITLES):
+            self.assertGreater(KnownDifferences.load(comparison).minimum_cases, 0)
+            rules(comparison)
 
 
 class Rules(TestCase):
@@ -78,9 +78,9 @@ class Rules(TestCase):
 
     def test_no_rule_explains_an_ordinary_mistake(self) -> None:
         wrong_value = Difference("other value of user", "SELECT user, version FROM accounts")
-        for part in TITLES:
+        for comparison in TITLES:
             for difference in (WRONG_ROWS, WRONG_CODE, wrong_value):
-                self.assertIsNone(explain(part, difference), part)
+                self.assertIsNone(explain(comparison, difference), comparison)
 
 
 class SecondRun(TestCase):

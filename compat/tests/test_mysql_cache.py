@@ -98,9 +98,9 @@ class Keys(CacheCase):
             (directory / file).write_text("2" if file == changed else "1")
         return directory
 
-    def path(self, checkout: Path, part: str = "tools-web", version: str = "8.0.33") -> Path:
+    def path(self, checkout: Path, comparison: str = "tools-web", version: str = "8.0.33") -> Path:
         inputs = Inputs(["*.js"], ["package-lock.json"], [("cat", str(checkout / "version"))])
-        return mysql_cache.entry_path(part, version, inputs, checkout, checkout)
+        return mysql_cache.entry_path(comparison, version, inputs, checkout, checkout)
 
     def test_checkouts_share_an_entry_in_the_users_cache(self) -> None:
         path = self.path(self.checkout("one"))
@@ -109,7 +109,11 @@ class Keys(CacheCase):
 
     def test_every_input_changes_the_entry(self) -> None:
         checkout = self.checkout("unchanged")
-        paths = [self.path(checkout), self.path(checkout, version="8.0.34"), self.path(checkout, part="tools-cli")]
+        paths = [
+            self.path(checkout),
+            self.path(checkout, version="8.0.34"),
+            self.path(checkout, comparison="tools-cli"),
+        ]
         paths += [self.path(self.checkout(f"other-{file}", file)) for file in self.FILES]
         with patch.dict(pieces.PIECES["tools"], {"tools-web": "adminer"}):
             paths.append(self.path(checkout))

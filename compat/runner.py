@@ -1,4 +1,4 @@
-"""Runs one part of the comparison, and returns its report."""
+"""Runs one comparison, and returns its report."""
 
 import concurrent.futures
 import re
@@ -60,11 +60,11 @@ SUITES["applications"] = (
 )
 SUITES["tools"] = (TITLE, use_tools)
 SUITES["cases"] = ("queries from clients, BI tools, migrations, dumps and monitors", cases)
-# The parts in the order of the page, and their titles there.
+# The comparisons in the order of the page, and their titles there.
 TITLES = {
     "statements": "MariaDB's own test suite",
-    **{part: workload.title for part, workload in workloads.WORKLOADS.items()},
-    **{part: title for part, (title, _) in SUITES.items()},
+    **{comparison: workload.title for comparison, workload in workloads.WORKLOADS.items()},
+    **{comparison: title for comparison, (title, _) in SUITES.items()},
     "privileges": "the privilege matrix: sets of grants against statements and system tables",
     "drivers": drivers.TITLE,
     "migrations": concurrent_migrations.TITLE,
@@ -75,8 +75,8 @@ TITLES = {
 }
 
 
-def title_of(part: str) -> str:
-    return TITLES.get(part) or f"the piece {part}"
+def title_of(comparison: str) -> str:
+    return TITLES.get(comparison) or f"the piece {comparison}"
 
 
 def say(text: str) -> None:
@@ -115,33 +115,35 @@ def run_statements(tools: Tools, only: str, seconds: int) -> Report:
     return Report(row, total, differences)
 
 
-def run_suite(part: str, tools: Tools, options: argparse.Namespace) -> Report:
-    _, suite = SUITES[pieces.suite_of(part)]
+def run_suite(comparison: str, tools: Tools, options: argparse.Namespace) -> Report:
+    _, suite = SUITES[pieces.suite_of(comparison)]
 
     def run_on(server: MySql | Borealis) -> Outcome:
-        say(f"{part} on {server.name}")
-        return suite(tools, server, KEPT / f"{part}-{server.name}.log", pieces.selection(part))
+        say(f"{comparison} on {server.name}")
+        return suite(tools, server, KEPT / f"{comparison}-{server.name}.log", pieces.selection(comparison))
 
     def run_mysql() -> Outcome:
         with temporary_mysql() as server:
             outcome = run_on(server)
             if server.process.poll() is not None:
-                raise SystemExit(f"MySQL has exited during {part}:\n{(server.directory / 'log').read_text()[-3000:]}")
+                raise SystemExit(
+                    f"MySQL has exited during {comparison}:\n{(server.directory / 'log').read_text()[-3000:]}"
+                )
             return outcome
 
     def compare(mysql: Outcome) -> Report:
-        return compare_outcomes(title_of(part), mysql, borealis)
+        return compare_outcomes(title_of(comparison), mysql, borealis)
 
     def passes_against(mysql: Outcome) -> bool:
-        return not gate.check_list(part, compare(mysql), gate.KnownDifferences.load(part))
+        return not gate.check_list(comparison, compare(mysql), gate.KnownDifferences.load(comparison))
 
     # Borealis runs first, because the cache's key depends on what the suite installs.
     with temporary_borealis() as server:
         borealis = run_on(server)
-    inputs = mysql_cache.inputs_of(part)
+    inputs = mysql_cache.inputs_of(comparison)
     if not (options.check and inputs):
         return compare(run_mysql())
-    entry = mysql_cache.entry_path(part, mysql_version(mysql_home(KEPT)), inputs, tools.directory)
+    entry = mysql_cache.entry_path(comparison, mysql_version(mysql_home(KEPT)), inputs, tools.directory)
     return compare(
         mysql_cache.mysql_outcome(entry, borealis, run_mysql, passes_against, reads_cache=not options.no_cache)
     )
@@ -185,46 +187,46 @@ def run_blue_green() -> Report:
         return Report(f"| {TITLES['blue-green']} | {alone.submit(blue_green.run).result()} | 100.0 % |", 4)
 
 
-def run_isolated(part: str, tools: Tools, options: argparse.Namespace) -> Report:
-    """Installs a part's programs, and runs them in a network namespace, because some would call other hosts."""
-    if pieces.suite_of(part) == "tools":
-        installed_tools(tools, pieces.selection(part))
-    elif part == "migrations":
+def run_isolated(comparison: str, tools: Tools, options: argparse.Namespace) -> Report:
+    """Installs a comparison's programs, and runs them in a network namespace, because some would call other hosts."""
+    if pieces.suite_of(comparison) == "tools":
+        installed_tools(tools, pieces.selection(comparison))
+    elif comparison == "migrations":
         concurrent_migrations.install(tools)
     else:
         installed(tools)
-    if pieces.suite_of(part) == "applications":
-        installed_applications(tools, pieces.selection(part))
+    if pieces.suite_of(comparison) == "applications":
+        installed_applications(tools, pieces.selection(comparison))
     with concurrent.futures.ProcessPoolExecutor(1, initializer=apart) as alone:
-        if part == "drivers":
+        if comparison == "drivers":
             return alone.submit(drivers.judge, tools, KEPT / "drivers.log").result()
-        if part == "migrations":
+        if comparison == "migrations":
             return alone.submit(concurrent_migrations.judge, tools).result()
-        return alone.submit(run_suite, part, tools, options).result()
+        return alone.submit(run_suite, comparison, tools, options).result()
 
 
-def case_count(part: str, options: argparse.Namespace) -> int:
-    workload = workloads.WORKLOADS[part]
+def case_count(comparison: str, options: argparse.Namespace) -> int:
+    workload = workloads.WORKLOADS[comparison]
     return int(options.count or (workload.check_count if options.is_sample else workload.full_count))
 
 
-def run(part: str, options: argparse.Namespace, tools: Tools) -> Report:
-    if part == "statements":
+def run(comparison: str, options: argparse.Namespace, tools: Tools) -> Report:
+    if comparison == "statements":
         return run_statements(tools, options.only, options.seconds or (900 if options.is_sample else 60))
-    if part in workloads.WORKLOADS:
-        say(f"{part}: {case_count(part, options)} cases, seed {options.seed}")
-        return workloads.run(part, options.seed, case_count(part, options))
-    if part == "privileges":
+    if comparison in workloads.WORKLOADS:
+        say(f"{comparison}: {case_count(comparison, options)} cases, seed {options.seed}")
+        return workloads.run(comparison, options.seed, case_count(comparison, options))
+    if comparison == "privileges":
         return run_privileges(records=not options.is_sample)
-    if part == "migration-histories":
+    if comparison == "migration-histories":
         return migration_histories.judge()
     kills = options.count or (3 if options.is_sample else 20)
-    if part == "blue-green":
+    if comparison == "blue-green":
         return run_blue_green()
-    if part == "replication":
+    if comparison == "replication":
         return run_replication(tools, kills, options.seed)
-    if part == "binary-log":
+    if comparison == "binary-log":
         return run_binary_log(tools, kills, options.seed, is_quick=options.is_sample)
-    if pieces.suite_of(part) in ("applications", "tools", "drivers", "migrations"):
-        return run_isolated(part, tools, options)
-    return run_suite(part, tools, options)
+    if pieces.suite_of(comparison) in ("applications", "tools", "drivers", "migrations"):
+        return run_isolated(comparison, tools, options)
+    return run_suite(comparison, tools, options)
