@@ -15,7 +15,6 @@ FULL ?=
 ONLY ?=
 N ?=
 SKIP ?=
-PARTS ?=
 COUNT ?=
 MINUTES ?=
 SINCE ?=
@@ -135,7 +134,8 @@ lint-rust: ## The part of lint that runs rustfmt and Clippy
 # `cargo install` builds this package alone, without the features that other packages enable.
 	cargo check --quiet -p node --bins
 
-check: record-parts lint ## Run lint and the unit and simulation tests, and record the results of long checks; use it before each commit
+check: lint ## Run lint and the unit and simulation tests, and record the results of long checks; use it before each commit
+	@.ci/long_checks.py record
 	$(unit_tests)
 	$(simulation_tests)
 	@! command -v cargo-deny >/dev/null || $(MAKE) deny ADVISORIES=1
@@ -175,14 +175,11 @@ check-gen: workspace ## Fail if a generated file is out of date
 check-interfaces: workspace ## Fail if a flag, CRD field, metric or JSON key of the last release's manual is gone
 	@python3 e2e/interfaces/released.py
 
-parts: ## Print each long check's last result, its age and duration, and whether it is due; SINCE as for release-check
-	@.ci/parts.py status --parts "$(PARTS)" --since "$(SINCE)"
+long-checks: ## Print each long check's last result, its age and duration, and whether it is due; SINCE as for release-check
+	@.ci/long_checks.py status --only "$(ONLY)" --since "$(SINCE)"
 
-record-parts: ## Copy the results of the long checks that ran on this host to .ci/results.txt
-	@.ci/parts.py record
-
-release-check: workspace ## Run the long checks that are due, oldest first; SINCE=commit repeats earlier passes, PARTS=names selects some, and MINUTES=N limits the time
-	@.ci/parts.py release --parts "$(PARTS)" --since "$(SINCE)" $(if $(MINUTES),--seconds $$((60 * $(MINUTES))))
+release-check: workspace ## Run the long checks that are due, oldest first; SINCE=commit repeats earlier passes, ONLY=names selects some, and MINUTES=N limits the time
+	@.ci/long_checks.py release --only "$(ONLY)" --since "$(SINCE)" $(if $(MINUTES),--seconds $$((60 * $(MINUTES))))
 
 explore: workspace ## Run the simulation, the fuzzers and the generators on fresh seeds for MINUTES=10; ONLY=names selects some
 	@.ci/seeds.py explore --only "$(ONLY)" --seconds $$((60 * $(or $(MINUTES),10)))
@@ -224,7 +221,7 @@ slow-test: ## Run the integration tests with the full number of rounds; ONLY=wor
 
 suites: compat-check playground-suites ## Run the suites that CI runs in this group
 
-# The part `testcontainers` runs Compose and the Testcontainers libraries.
+# The long check `testcontainers` runs Compose and the Testcontainers libraries.
 playground-suites: container_options := --no-libraries
 playground-suites: container-test aws-test console-test store-test pools-test pytest-test checker docs-test charts-test
 

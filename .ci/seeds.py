@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-from parts import make_environment
+from long_checks import make_environment
 
 HERE = Path(__file__).resolve().parent
 # The arguments of make for one seed. Each test has a fixed size, so that a replay does the same work on any host.

@@ -1,4 +1,4 @@
-# The checks of .ci/run and all parts of .ci/parts.toml as parallel jobs, and the tests that need Docker.
+# The checks of .ci/run and all long checks of .ci/long_checks.toml as parallel jobs, and the tests that need Docker.
 name: ci
 on:
   push:
@@ -25,7 +25,7 @@ jobs:
           {
             printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test seeds-test' 'sim SEEDS=500' suites e2e
             # The job `image` builds the Dockerfile on its real base image.
-            .ci/parts.py targets | grep -vx docker-test
+            .ci/long_checks.py targets | grep -vx docker-test
           } | jq --raw-input --null-input --raw-output '"targets=\([inputs])"' >>"$GITHUB_OUTPUT"
   check:
     name: ${{ matrix.targets }}

@@ -10,7 +10,7 @@ use node_core::invariants::VIOLATION_PREFIX;
 use node_sim::{SimBug, SimConfig, Simulation};
 
 /// Number of seeds within which an injected bug must be detected. Every CI run has only 500 seeds without one, and a
-/// part of `.ci/parts.toml` has more.
+/// part of `.ci/long_checks.toml` has more.
 const SEEDS_MAX: u64 = 1_000;
 
 fn message(panic: &(dyn std::any::Any + Send)) -> String {

@@ -1,4 +1,4 @@
-"""Reads parts.toml: the command of each part, the files that it owns, and a digest of both."""
+"""Reads long_checks.toml: the command of each check, the files that it owns, and a digest of both."""
 
 import dataclasses
 import fnmatch
@@ -10,15 +10,15 @@ import tomllib
 from pathlib import Path
 from typing import Self
 
-DEFINITIONS = ".ci/parts.toml"
+DEFINITIONS = ".ci/long_checks.toml"
 
 
-class PartsError(Exception):
+class ChecksError(Exception):
     """A problem that the user can correct."""
 
 
 @dataclasses.dataclass(frozen=True)
-class Part:
+class Check:
     name: str
     make: str
     minutes: float
@@ -40,19 +40,19 @@ def assign_owners(
 ) -> tuple[dict[str, str], list[str]]:
     """Returns the owner of each file, and the mistakes in the patterns. The pattern with the fewest files wins."""
     claims = [
-        ({pattern} if pattern in files else match_files([pattern], sources), part, pattern)
-        for part, owns in patterns.items()
+        ({pattern} if pattern in files else match_files([pattern], sources), check, pattern)
+        for check, owns in patterns.items()
         for pattern in owns
     ]
     winners: dict[str, tuple[str, int]] = {}
     mistakes = []
-    for matched, part, pattern in sorted(claims, key=lambda claim: len(claim[0])):
+    for matched, check, pattern in sorted(claims, key=lambda claim: len(claim[0])):
         if not matched:
             mistakes.append(f'"{pattern}" matches no file')
         for file in sorted(matched):
-            owner, count = winners.setdefault(file, (part, len(matched)))
-            if owner != part and count == len(matched):
-                mistakes.append(f"both {owner} and {part} own {file}; give one of them a more specific pattern")
+            owner, count = winners.setdefault(file, (check, len(matched)))
+            if owner != check and count == len(matched):
+                mistakes.append(f"both {owner} and {check} own {file}; give one of them a more specific pattern")
     return {file: owner for file, (owner, _) in winners.items()}, mistakes
 
 
@@ -74,7 +74,7 @@ def compute_digest(make: str, files: frozenset[str]) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class Definitions:
-    parts: dict[str, Part]
+    checks: dict[str, Check]
     budget_seconds: int
     overdue_commits: int
     # These stop a command from starting. A run that is in progress continues while someone edits the checkout.
@@ -83,20 +83,20 @@ class Definitions:
     @classmethod
     def load(cls) -> Self:
         settings = tomllib.loads(Path(DEFINITIONS).read_text())
-        for name, part in settings["parts"].items():
-            if set(part) != {"make", "minutes", "owns"}:
-                raise PartsError(f"{DEFINITIONS}: the part {name} needs exactly the keys make, minutes and owns")
+        for name, check in settings["checks"].items():
+            if set(check) != {"make", "minutes", "owns"}:
+                raise ChecksError(f"{DEFINITIONS}: the check {name} needs exactly the keys make, minutes and owns")
         listed = git("ls-files", "--cached", "--others", "--exclude-standard").splitlines()
         files = {file for file in listed if Path(file).is_file()}
         sources = files - match_files(settings["unit_tests"], files)
-        patterns = {name: part["owns"] for name, part in settings["parts"].items()}
+        patterns = {name: check["owns"] for name, check in settings["checks"].items()}
         owners, mistakes = assign_owners(patterns, files, sources)
-        parts = {}
-        for name, part in settings["parts"].items():
+        checks = {}
+        for name, check in settings["checks"].items():
             owned = frozenset(file for file, owner in owners.items() if owner == name)
-            parts[name] = Part(name, part["make"], part["minutes"], owned, compute_digest(part["make"], owned))
+            checks[name] = Check(name, check["make"], check["minutes"], owned, compute_digest(check["make"], owned))
         for pattern in settings["required_paths"]:
             if not (required := match_files([pattern], sources)):
                 mistakes.append(f'"{pattern}" matches no file')
-            mistakes += [f"no part owns {file}" for file in sorted(required - set(owners))]
-        return cls(parts, 60 * settings["ci_minutes"], settings["overdue_commits"], mistakes)
+            mistakes += [f"no check owns {file}" for file in sorted(required - set(owners))]
+        return cls(checks, 60 * settings["ci_minutes"], settings["overdue_commits"], mistakes)

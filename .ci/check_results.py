@@ -1,7 +1,7 @@
-"""Keeps the last result of each part, in results.txt and in a state directory.
+"""Keeps the last result of each check, in results.txt and in a state directory.
 
-CI cannot commit, so every run saves its results outside the checkout. Each part has its own file there, which is
-replaced atomically, so concurrent runs need no lock. Of a part's two results, the later one counts.
+CI cannot commit, so every run saves its results outside the checkout. Each check has its own file there, which is
+replaced atomically, so concurrent runs need no lock. Of a check's two results, the later one counts.
 """
 
 import dataclasses
@@ -11,17 +11,17 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from part_definitions import PartsError
+from check_definitions import ChecksError
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
 RECORD = ".ci/results.txt"
 RECORD_HEADER = """\
-# The last result of each part of parts.toml. `make check` and `make release-check` update this file; commit it.
-# A commit with + had uncommitted changes. FILES is a digest of the part's command and of the files that it owned.
+# The last result of each check of long_checks.toml. `make check` and `make release-check` update this file; commit it.
+# A commit with + had uncommitted changes. FILES is a digest of the check's command and of the files that it owned.
 #
-# PART                   RESULT  COMMIT     FINISHED              SECONDS  FILES
+# CHECK                  RESULT  COMMIT     FINISHED              SECONDS  FILES
 """
 
 
@@ -53,7 +53,7 @@ def warn(message: str) -> None:
 
 
 def state_directory() -> Path:
-    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state", "borealis", "parts")
+    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state", "borealis", "checks")
 
 
 def read_record() -> dict[str, Result]:
@@ -64,7 +64,9 @@ def read_record() -> dict[str, Result]:
             try:
                 results[name] = Result.parse(fields)
             except ValueError:
-                raise PartsError(f"{RECORD}:{number} is not a result. Delete the line to run its part again.") from None
+                raise ChecksError(
+                    f"{RECORD}:{number} is not a result. Delete the line to run its check again."
+                ) from None
     return results
 
 
@@ -77,17 +79,17 @@ def read_state(names: Collection[str]) -> dict[str, Result]:
         return {}
     for path in paths:
         if path.stem not in names:
-            warn(f"{path} is ignored, because this checkout has no such part. Delete it if the part is gone.")
+            warn(f"{path} is ignored, because this checkout has no such check. Delete it if the check is gone.")
             continue
         try:
             results[path.stem] = Result.parse(path.read_text().split())
         except OSError, ValueError:
-            warn(f"{path} is ignored, because it has no readable result. The part's next run replaces it.")
+            warn(f"{path} is ignored, because it has no readable result. The check's next run replaces it.")
     return results
 
 
 def read_results(names: Collection[str]) -> dict[str, Result]:
-    """Returns the latest result of each of the named parts that has one."""
+    """Returns the latest result of each of the named checks that has one."""
     sources = [read_state(names), read_record()]
     candidates = {name: [source[name] for source in sources if name in source] for name in names}
     return {name: max(found, key=lambda result: result.finished) for name, found in candidates.items() if found}

@@ -1,4 +1,4 @@
-"""Tests of the order in which parts run."""
+"""Tests of the order in which checks run."""
 
 import datetime as dt
 import math
@@ -8,16 +8,16 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from part_definitions import Definitions, Part
-from part_results import Result
-from part_schedule import Commit, Schedule
+from check_definitions import Check, Definitions
+from check_results import Result
+from check_schedule import Commit, Schedule
 
 START = dt.datetime(2020, 1, 1, tzinfo=dt.UTC)
 OVERDUE_COMMITS = 10
 
 
 class Project:
-    """Each part owns the file of its own name. The parts have passed in the given order."""
+    """Each check owns the file of its own name. The checks have passed in the given order."""
 
     def __init__(self, **minutes):
         self.minutes, self.versions = minutes, dict.fromkeys(minutes, 0)
@@ -43,17 +43,17 @@ class Project:
         self.results[name] = Result(has_passed, self.history[0].name, self.now, 60 * self.minutes[name], digest)
 
     def schedule(self):
-        parts = {
-            name: Part(name, name, minutes, frozenset([name]), str(self.versions[name]))
+        checks = {
+            name: Check(name, name, minutes, frozenset([name]), str(self.versions[name]))
             for name, minutes in self.minutes.items()
         }
-        return Schedule(Definitions(parts, 25 * 60, OVERDUE_COMMITS, []), self.results, self.history, self.uncommitted)
+        return Schedule(Definitions(checks, 25 * 60, OVERDUE_COMMITS, []), self.results, self.history, self.uncommitted)
 
     def plan(self, minutes_left=math.inf):
-        return [part.name for part in self.schedule().select_for_ci(60 * minutes_left)]
+        return [check.name for check in self.schedule().select_for_ci(60 * minutes_left)]
 
     def release(self, days_later=0):
-        return [part.name for part in self.schedule().order_for_release(self.now + dt.timedelta(days=days_later), "")]
+        return [check.name for check in self.schedule().order_for_release(self.now + dt.timedelta(days=days_later), "")]
 
 
 class ScheduleTest(unittest.TestCase):
@@ -67,16 +67,16 @@ class ScheduleTest(unittest.TestCase):
         project.edit("edited")
         assert project.plan() == ["failed", "edited", "later", "earlier", "new", "oldest", "old"]
 
-    def test_shorter_part_fills_the_rest_of_the_budget(self):
+    def test_shorter_check_fills_the_rest_of_the_budget(self):
         assert Project(a=15, b=15, c=10, d=1).plan() == ["a", "c"]
 
     def test_selection_fits_the_time_that_is_left(self):
         assert Project(a=15, b=8, c=5, d=2).plan(minutes_left=10) == ["b", "d"]
 
-    def test_first_part_may_take_thirty_minutes(self):
+    def test_first_check_may_take_thirty_minutes(self):
         assert Project(too_long=31, long=30, short=1).plan() == ["long"]
 
-    def test_long_parts_get_a_turn_although_every_commit_makes_another_part_due(self):
+    def test_long_checks_get_a_turn_although_every_commit_makes_another_check_due(self):
         project = Project(long=30, new=30, busy=5)
         del project.results["new"]
         ran = []
@@ -87,7 +87,7 @@ class ScheduleTest(unittest.TestCase):
                 ran.append(name)
         assert ran == ["busy"] * OVERDUE_COMMITS + ["new", "long", "busy"]
 
-    def test_new_part_gets_a_turn_although_its_own_files_keep_changing(self):
+    def test_new_check_gets_a_turn_although_its_own_files_keep_changing(self):
         project = Project(new=20, busy=20)
         del project.results["new"]
         for _ in range(OVERDUE_COMMITS + 1):
@@ -95,14 +95,14 @@ class ScheduleTest(unittest.TestCase):
             project.commit("busy", "new")
         assert project.plan() == ["new"]
 
-    def test_overdue_part_that_does_not_fit_leaves_its_turn_to_the_next(self):
+    def test_overdue_check_that_does_not_fit_leaves_its_turn_to_the_next(self):
         project = Project(longest=29, long=20, busy=10)
         for _ in range(OVERDUE_COMMITS + 1):
             project.run("busy")
             project.commit("busy")
         assert project.plan(minutes_left=25) == ["long"]
 
-    def test_one_slow_pass_does_not_exclude_a_part(self):
+    def test_one_slow_pass_does_not_exclude_a_check(self):
         project = Project(slow=31)
         project.minutes["slow"] = 20
         assert project.plan() == ["slow"]
