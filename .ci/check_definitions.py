@@ -35,25 +35,20 @@ def match_files(patterns: list[str], files: set[str]) -> set[str]:
     return set(filter(re.compile(expression).fullmatch, files))
 
 
-def assign_owners(
+def assign_files(
     patterns: dict[str, list[str]], files: set[str], sources: set[str]
-) -> tuple[dict[str, str], list[str]]:
-    """Returns the owner of each file, and the mistakes in the patterns. The pattern with the fewest files wins."""
+) -> tuple[dict[str, set[str]], list[str]]:
+    """Returns each check's files, and the mistakes in the patterns. A file goes to the patterns with the fewest files."""
     claims = [
         ({pattern} if pattern in files else match_files([pattern], sources), check, pattern)
         for check, owns in patterns.items()
         for pattern in owns
     ]
-    winners: dict[str, tuple[str, int]] = {}
-    mistakes = []
-    for matched, check, pattern in sorted(claims, key=lambda claim: len(claim[0])):
-        if not matched:
-            mistakes.append(f'"{pattern}" matches no file')
-        for file in sorted(matched):
-            owner, count = winners.setdefault(file, (check, len(matched)))
-            if owner != check and count == len(matched):
-                mistakes.append(f"both {owner} and {check} own {file}; give one of them a more specific pattern")
-    return {file: owner for file, (owner, _) in winners.items()}, mistakes
+    fewest: dict[str, int] = {}
+    owned: dict[str, set[str]] = {check: set() for check in patterns}
+    for matched, check, _ in sorted(claims, key=lambda claim: len(claim[0])):
+        owned[check] |= {file for file in matched if fewest.setdefault(file, len(matched)) == len(matched)}
+    return owned, [f'"{pattern}" matches no file' for matched, _, pattern in claims if not matched]
 
 
 def read_recipes(arguments: str) -> str:
@@ -90,13 +85,13 @@ class Definitions:
         files = {file for file in listed if Path(file).is_file()}
         sources = files - match_files(settings["unit_tests"], files)
         patterns = {name: check["owns"] for name, check in settings["checks"].items()}
-        owners, mistakes = assign_owners(patterns, files, sources)
+        files_of, mistakes = assign_files(patterns, files, sources)
         checks = {}
         for name, check in settings["checks"].items():
-            owned = frozenset(file for file, owner in owners.items() if owner == name)
+            owned = frozenset(files_of[name])
             checks[name] = Check(name, check["make"], check["minutes"], owned, compute_digest(check["make"], owned))
         for pattern in settings["required_paths"]:
             if not (required := match_files([pattern], sources)):
                 mistakes.append(f'"{pattern}" matches no file')
-            mistakes += [f"no check owns {file}" for file in sorted(required - set(owners))]
+            mistakes += [f"no check owns {file}" for file in sorted(required.difference(*files_of.values()))]
         return cls(checks, 60 * settings["ci_minutes"], settings["overdue_commits"], mistakes)

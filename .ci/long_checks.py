@@ -30,7 +30,7 @@ COMMANDS = {
     "ci": "run the checks that fit CI's budget, without changing the checkout",
     "release": "run the checks that a release still needs, oldest first; fail while any is left",
     "record": f"copy the results from the state directory to {RECORD}",
-    "owners": "print each owned file and its check",
+    "owners": "print each owned file and its checks",
     "targets": "print the arguments of make for each check",
 }
 

@@ -216,6 +216,11 @@ class RepositoryTest(unittest.TestCase):
         self.write({".ci/long_checks.toml": DEFINITIONS.replace("owns = []", 'owns = ["src/sql_tests"]')})
         assert self.checks("owners", "--only", "long")[2] == "src/sql_tests long\n"
 
+    def test_equally_specific_patterns_share_a_file(self):
+        self.write({".ci/long_checks.toml": DEFINITIONS.replace("owns = []", 'owns = ["chart", "src"]')})
+        owners = self.checks("owners", "--only", "chart long")[2].splitlines()
+        assert owners == ["chart chart", "chart long", "src/sql long"]
+
     def test_quoted_argument_reaches_make_as_one_word(self):
         self.write(
             {".ci/long_checks.toml": DEFINITIONS.replace('make = "long"', """make = "sql ONLY='-first second'" """)}
@@ -229,10 +234,6 @@ class RepositoryTest(unittest.TestCase):
     def test_mistakes_in_the_definitions_are_refused(self):
         for files, message in [
             ({"src/new": ""}, "no check owns src/new"),
-            (
-                {".ci/long_checks.toml": DEFINITIONS.replace("owns = []", 'owns = ["chart"]')},
-                "both chart and long own chart",
-            ),
             ({".ci/long_checks.toml": DEFINITIONS.replace('["chart"]', '["chrat"]')}, '"chrat" matches no file'),
             ({".ci/long_checks.toml": DEFINITIONS + "path = []"}, "needs exactly the keys"),
             ({".ci/results.txt": "<<<<<<< HEAD\n"}, "results.txt:1 is not a result"),
