@@ -93,6 +93,13 @@ def create_services():
         kubectl.apply({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec})
 
 
+def find_instance_with_the_script():
+    query = f"SELECT COUNT(*) FROM information_schema.processlist WHERE id = {SCRIPT_SESSION}"
+    instances = [number for number in (0, 1) if cluster.sql(query, f"init-pod{number}") == "1"]
+    assert instances, "no instance runs the script"
+    return instances[0]
+
+
 def check_interrupted_scripts(setup):
     for _ in range(3):
         setup.wait_for_progress()
@@ -100,9 +107,7 @@ def check_interrupted_scripts(setup):
     setup.wait_for_progress()
     operator_kubectl("delete", "pods", "-l", OPERATOR_LABEL, "--wait=false")
     setup.wait_for_progress()
-    has_session = f"SELECT COUNT(*) FROM information_schema.processlist WHERE id = {SCRIPT_SESSION}"
-    instance = next((number for number in (0, 1) if cluster.sql(has_session, f"init-pod{number}") == "1"), None)
-    assert instance is not None, "no instance runs the script"
+    instance = eventually(10, find_instance_with_the_script)
     aurora("break", "kill", "init", f"init-{instance}")
 
     failure = r"^script private \(Secret private, key sql\): line 3: error 1146"
@@ -122,7 +127,7 @@ def check_user_changes(setup):
     setup.sql("CREATE TABLE my_db.t (a INT PRIMARY KEY)", login=("app", PASSWORD))
     setup.sql("GRANT PROCESS ON *.* TO app; GRANT SELECT (n) ON app.notes TO app")
     new_login = ("app", f"new-{PASSWORD}")
-    kubectl.put_secret("app-password", {"password": new_login[1]})
+    kubectl.put_secret("app-password", {"password": new_login[1] + "\n"})
     eventually(60, lambda: setup.sql("DO 0", login=new_login))
 
     setup.apply({**USER, "grants": [{"database": "app", "privileges": ["SELECT"]}]})
@@ -147,7 +152,8 @@ def test_scripts_run_once_and_users_follow_the_manifest(mode, service):
     create_services()
     kubectl.put_config_map("long", {"sql": LONG_SCRIPT})
     kubectl.put_secret("private", {"sql": PRIVATE_SCRIPT})
-    kubectl.put_secret("app-password", {"password": PASSWORD})
+    # A Secret that was made from a file ends with a line break, which the password does not have.
+    kubectl.put_secret("app-password", {"password": PASSWORD + "\n"})
     setup.apply({**USER, "requireTLS": True, "grants": [{"database": "my_db", "privileges": ["ALL"]}]})
     check_interrupted_scripts(setup)
     check_user_changes(setup)

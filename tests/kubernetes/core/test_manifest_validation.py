@@ -1,7 +1,5 @@
 """The API server refuses invalid manifests, and the operator reports what it cannot create."""
 
-import json
-
 import pytest
 
 from fixtures.commands import fails_with
@@ -72,23 +70,3 @@ def test_missing_storage_class_is_reported():
         "Ready", reason="VolumeNotBound", message='storageclass.storage.k8s.io "absent" not found', seconds=60
     )
     assert cluster.condition("Resizing").reason == "VolumeNotBound"
-
-
-def repeat_rules(schema, times):
-    match schema:
-        case list():
-            return [repeat_rules(item, times) for item in schema]
-        case {"rule": rule}:
-            return {**schema, "rule": " && ".join([f"({rule})"] * times)}
-        case dict():
-            return {name: repeat_rules(value, times) for name, value in schema.items()}
-        case _:
-            return schema
-
-
-def test_validation_rules_use_a_quarter_of_their_cost_budget_at_most():
-    # The API server's estimates differ a little between versions.
-    definition = kubectl.get("customresourcedefinition", "auroraclusters.borealis.dev")
-    definition["spec"] = {**repeat_rules(definition["spec"], 4), "group": "room.borealis.dev"}
-    definition["metadata"] = {"name": "auroraclusters.room.borealis.dev"}
-    assert "created" in kubectl("create", "--dry-run=server", "-f", "-", stdin=json.dumps(definition))

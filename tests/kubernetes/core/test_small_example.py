@@ -43,7 +43,7 @@ def test_snapshot_completes(small):
     snapshot = resource("AuroraSnapshot", "example", cluster=small.name)
     kubectl.apply(snapshot)
     wait_for_operation(snapshot, "Completed", "Succeeded")
-    kubectl.delete("aurorasnapshot/example")
+    kubectl.delete("aurorasnapshot/example", "--timeout=20s")
 
 
 def test_cluster_applied_right_after_its_deletion_accepts_its_new_password(small):

@@ -31,7 +31,9 @@ def assert_verdict(cluster, exit_code, problems, *options, check=STOCK_MATCHES):
     result = run_unchecked(
         "kubectl-aurora", "-n", NAMESPACE, "test", cluster.name, "--check", check, "-o", "json", *options
     )
-    scenarios = json.loads(result.stdout)["scenarios"] if result.stdout else []
+    assert result.stdout, result.stderr
+    scenarios = json.loads(result.stdout)["scenarios"]
+    assert scenarios, result.stderr
     found = {one["problem"] for one in scenarios if one["problem"]}
     assert (result.returncode, found) == (exit_code, set(problems.split())), result.stderr
     cluster.wait_until_ready()
@@ -70,7 +72,9 @@ def assert_job_passes():
 def test_multi_master_verdicts(subtests):
     orders = Cluster.start(example_manifest("multi-master"))
     with subtests.test("the test is refused without consent"):
-        assert_verdict(orders, 2, "")
+        refusal = run_unchecked("kubectl-aurora", "-n", NAMESPACE, "test", "orders", "--check", STOCK_MATCHES)
+        assert refusal.returncode == 2
+        assert "borealis_application_tests" in refusal.stderr
     allow_tests(orders)
 
     naive = OrderService.deploy("naive", orders, "orders on orders-0,")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from fixtures.kubernetes.clients import create_load_table
 from fixtures.kubernetes.cluster import Cluster
 from fixtures.kubernetes.failover import wait_for_new_writer, writes_continue, writes_resume
 from fixtures.kubernetes.kubectl import kubectl
@@ -31,7 +32,7 @@ def read_pods_and_templates():
 
 @pytest.mark.own_image
 def test_operator_upgrade_leaves_the_clusters_running(release):
-    shop, orders = release.start_example("single-master"), release.start_example("multi-master")
+    shop, orders = release.start_example("single-master"), Cluster.start(release.example("multi-master"))
     with_archive = release.example("small")
     with_archive["spec"]["backtrackWindow"] = "1h"
     small = Cluster.start(with_archive)
@@ -52,7 +53,9 @@ def test_operator_upgrade_leaves_the_clusters_running(release):
     for manifest in (release.example("single-master"), release.example("multi-master"), with_archive):
         kubectl.apply(manifest)
     assert_pods_are_unchanged()
+    small.wait_until_restorable()
 
+    create_load_table(orders)
     with writes_continue(orders):
         kubectl("delete", "pod", "orders-1", "--wait=false")
     writer = shop.writer

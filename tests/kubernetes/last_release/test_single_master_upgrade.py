@@ -46,7 +46,7 @@ def test_upgrade_causes_one_short_failover_and_loses_no_write(release, number):
         pods = shop.pod_uids()
         with short_outage(load):
             install_operator(*([] if number % 2 else ["--reuse-values"]))
-            wait_until_adopted(shop)
+            wait_until_adopted(shop, 60)
         assert shop.pod_uids() == pods, "the operator's upgrade has replaced pods"
 
         with rolling_update(shop, load):

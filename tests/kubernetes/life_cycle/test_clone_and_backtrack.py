@@ -12,7 +12,7 @@ from fixtures.kubernetes.kubectl import aurora, kubectl, start_aurora
 from fixtures.kubernetes.namespace import clean_namespace
 from fixtures.kubernetes.operator_release import operator_kubectl, operator_leader
 from fixtures.kubernetes.provider import is_local
-from fixtures.waiting import eventually, now_ms, wait_until
+from fixtures.waiting import attempts, eventually, now_ms, wait_until
 
 MANIFEST = cluster_manifest("shop", instances=2, backup={"snapshots": {"schedule": "0 3 * * *"}}, storage=THREE_NODES)
 BACKTRACK_MANIFEST = {
@@ -97,8 +97,10 @@ def test_backtrack_is_refused_while_a_storage_node_is_away(incident):
 def backtrack_by_manifest(shop):
     before = len(kubectl.events("Backtracked"))
     kubectl.apply(BACKTRACK_MANIFEST)
-    wait_until(180, "the backtrack has finished", lambda: len(kubectl.events("Backtracked")) > before)
-    shop.wait_for_condition("WriterAvailable", "True")
+    for attempt in attempts(180):
+        with attempt:
+            assert len(kubectl.events("Backtracked")) > before, "the backtrack has not finished"
+            assert shop.condition("WriterAvailable").status == "True"
     shop.expose()
     eventually(20, lambda: shop.sql("DO 0"))
 

@@ -49,11 +49,11 @@ def test_operations_wait_for_their_cluster_and_run_once():
     wait_for_value(30, lambda: shop.sql("SELECT id FROM operations"), "1")
 
     shop.sql("INSERT INTO operations VALUES (3)")
-    kubectl.delete("aurorabacktrack/undo")
+    kubectl.delete("aurorabacktrack/undo", "--timeout=20s")
     kubectl.apply(backtrack)
     wait_for_operation(backtrack, "Completed", "AlreadyCompleted")
 
-    kubectl.delete("aurorasnapshots", "initial", "one-row")
+    kubectl.delete("aurorasnapshots", "initial", "one-row", "--timeout=20s")
     wait_until(30, "the policy Delete has deleted the snapshot", lambda: "one-row" not in shop.snapshots())
     assert "initial" in shop.snapshots(), "the default policy must keep the snapshot"
     kubectl.apply(snapshot)

@@ -12,7 +12,7 @@ from fixtures.kubernetes.images import IMAGE
 from fixtures.kubernetes.kubectl import aurora_status, kubectl
 from fixtures.kubernetes.namespace import clean_namespace
 from fixtures.kubernetes.volume_expansion import expansion_allowed, finish_expansion, requested_size, template_size
-from fixtures.waiting import wait_for_value
+from fixtures.waiting import attempts, wait_for_value
 
 UNSCHEDULABLE = {"nodeSelector": {"absent": "label"}}
 
@@ -61,8 +61,11 @@ def test_wrong_image_is_reported_and_the_archive_follows_its_correction(shop):
     wait_until_blocked(shop, "ImagePullFailed", "InvalidImageName")
     wait_until_blocked(shop, "ArchiveTrouble", "cannot pull the image of pod shop-storage-log-0", "Backtrack")
     shop.patch(image=IMAGE)
-    wait_for_value(90, lambda: kubectl.field("pod/shop-storage-log-0", "spec.containers")[0]["image"], IMAGE)
-    shop.wait_until_restorable()
+    for attempt in attempts(90):
+        with attempt:
+            assert kubectl.field("pod/shop-storage-log-0", "spec.containers")[0]["image"] == IMAGE
+            assert shop.condition("Backtrack").status == "True"
+            assert shop.field("status.latestRestorableTime")
     shop.wait_until_ready()
 
 

@@ -111,15 +111,17 @@ def check_lost_quorum(shop, prometheus):
     # The pause keeps the operator from restoring the StatefulSet.
     shop.annotate("borealis.dev/paused=true")
     shop.wait_for_condition("Updating", reason="Paused", seconds=30)
-    kubectl("scale", "statefulset/shop-storage", "--replicas=1")
-    prometheus.wait_for(
-        30, f"max(borealis_node_storage_nodes_connected{{{SHOP}}}) < max(borealis_node_write_quorum{{{SHOP}}})"
-    )
-    prometheus.wait_for(120, QUORUM_ALERT)
-    assert not prometheus.query('ALERTS{alertname="BorealisNoWriter", alertstate="firing"}')
-    check_unready_pod_is_scraped(shop, prometheus)
-    kubectl("scale", "statefulset/shop-storage", "--replicas=3")
-    shop.annotate("borealis.dev/paused-")
+    try:
+        kubectl("scale", "statefulset/shop-storage", "--replicas=1")
+        prometheus.wait_for(
+            30, f"max(borealis_node_storage_nodes_connected{{{SHOP}}}) < max(borealis_node_write_quorum{{{SHOP}}})"
+        )
+        prometheus.wait_for(120, QUORUM_ALERT)
+        assert not prometheus.query('ALERTS{alertname="BorealisNoWriter", alertstate="firing"}')
+        check_unready_pod_is_scraped(shop, prometheus)
+    finally:
+        kubectl("scale", "statefulset/shop-storage", "--replicas=3")
+        shop.annotate("borealis.dev/paused-")
     prometheus.wait_for(120, f"absent({QUORUM_ALERT})")
     prometheus.wait_for(
         120, f"borealis_operator_cluster_ready{{{SHOP}}} == 1 and on () borealis_node_writer{{{SHOP}}} == 1"

@@ -38,7 +38,7 @@ def test_policy_admits_only_the_cluster_the_operator_and_listed_clients():
     kubectl.delete("pods", "-l", shop.label)
     shop.wait_until_ready()
     ClientPod(shop, "ping", "shop-cluster", labels={"may": "connect"}).finish()
-    with fails_with("error: "):
+    with fails_with("Could not connect"):
         ping_from_pod(shop)
 
     # A replica forwards writes.

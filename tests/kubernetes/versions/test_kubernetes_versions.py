@@ -8,22 +8,28 @@ import pytest
 from fixtures.commands import run_with_progress
 from fixtures.kubernetes.provider import choose_provider, local_setting
 from fixtures.paths import ROOT
-from fixtures.tools import require, skip_unless_ci
+from fixtures.tools import call_shell_function, skip_unless_ci
 
 
 @pytest.fixture(autouse=True)
 def kubernetes():
     """Replaces the shared Kubernetes, because each test starts its own."""
     if choose_provider() != "local":
-        skip_unless_ci("other versions of Kubernetes run only on e2e/cluster")
-    require("micromamba")
+        skip_unless_ci("other versions of Kubernetes run only on e2e/cluster, and without other directories of tests")
+
+
+def can_install_versions():
+    return call_shell_function("e2e/cluster/version.sh", "! can_install || echo yes") == "yes"
 
 
 def run_smoke_test(**env):
-    run_with_progress(sys.executable, "-m", "pytest", ROOT / "tests/kubernetes/core/test_small_example.py", env=env)
+    tests = [ROOT / "tests/kubernetes/core" / name for name in ("test_validation_cost.py", "test_small_example.py")]
+    run_with_progress(sys.executable, "-m", "pytest", *tests, env=env)
 
 
 def test_oldest_version():
+    if not can_install_versions():
+        skip_unless_ci("other versions of Kubernetes need micromamba on x86-64")
     run_smoke_test(KUBERNETES=local_setting("oldest"))
 
 
@@ -35,7 +41,8 @@ def test_version_that_is_built_from_source():
 
 
 def test_kind_quickstart_on_the_most_used_version():
-    run_with_progress(ROOT / "e2e/quickstart.sh", "stand-in", env={"KUBERNETES": local_setting("most_used")})
+    version = local_setting("most_used" if can_install_versions() else "KUBERNETES")
+    run_with_progress(ROOT / "e2e/quickstart.sh", "stand-in", env={"KUBERNETES": version})
 
 
 def test_ipv6_only():

@@ -1,6 +1,6 @@
 from fixtures.kubernetes.clients import ping_from_pod
 from fixtures.kubernetes.kubectl import aurora, kubectl
-from fixtures.waiting import eventually, wait_for_value
+from fixtures.waiting import attempts, wait_for_value
 
 
 def test_hibernated_cluster_has_no_pods_and_returns_with_its_rows(shop):
@@ -12,5 +12,7 @@ def test_hibernated_cluster_has_no_pods_and_returns_with_its_rows(shop):
     finally:
         shop.patch(hibernated=False)
     shop.wait_until_ready()
-    wait_for_value(30, lambda: aurora("connect", "-c", "shop", "--", "-Ne", "SELECT COUNT(*) FROM kept"), "3")
-    eventually(30, lambda: ping_from_pod(shop))
+    for attempt in attempts(30):
+        with attempt:
+            assert aurora("connect", "-c", "shop", "--", "-Ne", "SELECT COUNT(*) FROM kept") == "3"
+            ping_from_pod(shop)

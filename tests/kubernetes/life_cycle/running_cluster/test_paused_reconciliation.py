@@ -1,6 +1,6 @@
 from fixtures.kubernetes.clients import ping_from_pod
 from fixtures.kubernetes.kubectl import kubectl
-from fixtures.waiting import attempts, wait_for_value
+from fixtures.waiting import attempts
 
 
 def test_paused_operator_changes_only_the_endpoints(shop):
@@ -17,5 +17,7 @@ def test_paused_operator_changes_only_the_endpoints(shop):
         assert kubectl.field("statefulset/shop", "spec.replicas") == 3, "the operator has changed the StatefulSet back"
     finally:
         shop.annotate("borealis.dev/paused-")
-    wait_for_value(60, lambda: kubectl.field("statefulset/shop", "spec.replicas"), 2)
-    shop.wait_until_ready(60)
+    for attempt in attempts(60):
+        with attempt:
+            assert kubectl.field("statefulset/shop", "spec.replicas") == 2
+            shop.assert_ready()
