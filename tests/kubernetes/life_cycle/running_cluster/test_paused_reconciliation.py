@@ -20,4 +20,5 @@ def test_paused_operator_changes_only_the_endpoints(shop):
     for attempt in attempts(60):
         with attempt:
             assert kubectl.field("statefulset/shop", "spec.replicas") == 2
+            assert shop.pod_uids("instance").keys() == {"shop-0", "shop-1"}
             shop.assert_ready()
