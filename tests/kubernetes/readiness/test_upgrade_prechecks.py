@@ -15,7 +15,7 @@ def test_invalid_view_blocks_the_upgrade_to_8_4_until_it_is_dropped(tmp_path):
     kubectl("create", "configmap", "scripts", "--from-file", tmp_path / "dump")
     old = ChartRelease("helm3", "old")
     old.deploy(bootstrap=init_sql("dump"), deleteVolumes=True)
-    with fails_with("\nError: app.v"):
+    with fails_with("Error: app.v (checkTableCommand)"):
         aurora("upgrade-check", "old")
 
     with fails_with("UPGRADE FAILED"):
