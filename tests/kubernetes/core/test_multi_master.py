@@ -5,22 +5,18 @@ import base64
 import pytest
 
 from fixtures.commands import run_unchecked
-from fixtures.kubernetes.clients import WriteLoad, create_load_table, ping_from_host, ping_from_pod
-from fixtures.kubernetes.cluster import Cluster, example_manifest
+from fixtures.kubernetes.clients import WriteLoad, ping_from_host, ping_from_pod
+from fixtures.kubernetes.examples import running_example
 from fixtures.kubernetes.failover import first_writer_broken, writes_continue
 from fixtures.kubernetes.kubectl import NAMESPACE, aurora, kubectl, start_aurora
-from fixtures.kubernetes.namespace import clean_namespace
 from fixtures.kubernetes.watch import assert_watch_has_moved
 from fixtures.waiting import eventually
 
 
 @pytest.fixture(scope="module")
 def orders():
-    with clean_namespace():
-        cluster = Cluster.start(example_manifest("multi-master"))
-        create_load_table(cluster)
+    with running_example("multi-master") as cluster:
         yield cluster
-        cluster.delete()
 
 
 @pytest.mark.parametrize("instance", ["orders-0", "orders-1", "orders-2"])

@@ -16,10 +16,9 @@ import pytest
 from failover_report import FAULTS, Failover, percentile, write_report
 
 from fixtures.commands import BackgroundProcess, run
-from fixtures.kubernetes.clients import WriteLoad, create_load_table, ping_from_host
-from fixtures.kubernetes.cluster import Cluster, example_manifest
+from fixtures.kubernetes.clients import WriteLoad, ping_from_host
+from fixtures.kubernetes.examples import running_example
 from fixtures.kubernetes.kubectl import NAMESPACE, kubectl
-from fixtures.kubernetes.namespace import clean_namespace
 from fixtures.kubernetes.operator_release import operator_kubectl, operator_leader, operator_log, operator_pods
 from fixtures.kubernetes.provider import control_node
 from fixtures.waiting import attempts, eventually, now_ms, wait_until
@@ -146,11 +145,8 @@ class TestSingleMaster:
     @pytest.fixture(scope="class")
     @staticmethod
     def shop():
-        with clean_namespace():
-            cluster = Cluster.start(example_manifest("single-master"))
-            create_load_table(cluster)
+        with running_example("single-master") as cluster:
             yield cluster
-            cluster.delete()
 
     @pytest.mark.parametrize("fault", ["delete", "force", "kill", "pause", "cut", "node"])
     def test_writes_resume_quickly(self, shop, results, fault):
@@ -191,11 +187,8 @@ class TestMultiMaster:
     @pytest.fixture(scope="class")
     @staticmethod
     def orders():
-        with clean_namespace():
-            cluster = Cluster.start(example_manifest("multi-master"))
-            create_load_table(cluster)
+        with running_example("multi-master") as cluster:
             yield cluster
-            cluster.delete()
 
     @pytest.mark.parametrize("fault", ["delete", "kill", "pause"])
     def test_other_writers_continue(self, orders, results, fault):

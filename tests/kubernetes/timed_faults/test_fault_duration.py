@@ -6,12 +6,10 @@ import os
 import pytest
 
 from fixtures.commands import fails_with
-from fixtures.kubernetes.clients import create_load_table
-from fixtures.kubernetes.cluster import Cluster, example_manifest
 from fixtures.kubernetes.console import open_console
+from fixtures.kubernetes.examples import running_example
 from fixtures.kubernetes.failover import first_writer_broken, wait_for_outage
 from fixtures.kubernetes.kubectl import aurora, aurora_status, kubectl
-from fixtures.kubernetes.namespace import clean_namespace
 from fixtures.kubernetes.operator_release import operator_stopped
 from fixtures.waiting import attempts, wait_until
 
@@ -20,11 +18,8 @@ SECONDS = int(os.environ.get("FAULT_HOLD_SECONDS") or 12)
 
 @pytest.fixture(scope="module")
 def orders():
-    with clean_namespace():
-        cluster = Cluster.start(example_manifest("multi-master"))
-        create_load_table(cluster)
+    with running_example("multi-master") as cluster:
         yield cluster
-        cluster.delete()
 
 
 @pytest.mark.usefixtures("orders")

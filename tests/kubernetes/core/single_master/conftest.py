@@ -2,18 +2,13 @@
 
 import pytest
 
-from fixtures.kubernetes.clients import create_load_table
-from fixtures.kubernetes.cluster import Cluster, example_manifest
-from fixtures.kubernetes.namespace import clean_namespace
+from fixtures.kubernetes.examples import running_example
 
 
 @pytest.fixture(scope="package")
 def shared_cluster():
-    with clean_namespace():
-        cluster = Cluster.start(example_manifest("single-master"))
-        create_load_table(cluster)
+    with running_example("single-master") as cluster:
         yield cluster
-        cluster.delete()
 
 
 @pytest.fixture
