@@ -4,11 +4,10 @@ import base64
 
 import pytest
 
-from fixtures.commands import run_unchecked
 from fixtures.kubernetes.clients import WriteLoad, ping_from_host, ping_from_pod
 from fixtures.kubernetes.examples import running_example
 from fixtures.kubernetes.failover import first_writer_broken, writes_continue
-from fixtures.kubernetes.kubectl import NAMESPACE, aurora, kubectl, start_aurora
+from fixtures.kubernetes.kubectl import aurora, aurora_unchecked, kubectl, start_aurora
 from fixtures.kubernetes.watch import assert_watch_has_moved
 from fixtures.waiting import eventually
 
@@ -56,7 +55,7 @@ def test_watch_continues_on_the_next_writer_after_a_crash(orders):
 @pytest.mark.local_cluster("lets this host reach a Service's address")
 def test_watch_connects_directly_only_to_a_verified_server(orders):
     def watch():
-        result = run_unchecked("kubectl-aurora", "-n", NAMESPACE, "watch", "orders", "orders-0", "--duration", "1s")
+        result = aurora_unchecked("watch", "orders", "orders-0", "--duration", "1s")
         assert result.stdout.endswith("Lost rows: 0\n"), result.stderr
         return result.stdout + result.stderr
 

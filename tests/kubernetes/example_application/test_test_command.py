@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from fixtures.commands import BackgroundProcess, run_unchecked
+from fixtures.commands import BackgroundProcess
 from fixtures.kubernetes.cluster import Cluster, example_manifest
 from fixtures.kubernetes.images import IMAGE
-from fixtures.kubernetes.kubectl import NAMESPACE, kubectl, start_aurora
+from fixtures.kubernetes.kubectl import NAMESPACE, aurora_unchecked, kubectl, start_aurora
 from fixtures.kubernetes.order_service import DIRECTORY, USES_ALL_WRITERS, OrderService
 from fixtures.waiting import eventually, wait_until
 
@@ -28,9 +28,7 @@ def allow_tests(cluster):
 
 
 def assert_verdict(cluster, exit_code, problems, *options, check=STOCK_MATCHES):
-    result = run_unchecked(
-        "kubectl-aurora", "-n", NAMESPACE, "test", cluster.name, "--check", check, "-o", "json", *options
-    )
+    result = aurora_unchecked("test", cluster.name, "--check", check, "-o", "json", *options)
     assert result.stdout, result.stderr
     scenarios = json.loads(result.stdout)["scenarios"]
     assert scenarios, result.stderr
@@ -72,7 +70,7 @@ def assert_job_passes():
 def test_multi_master_verdicts(subtests):
     orders = Cluster.start(example_manifest("multi-master"))
     with subtests.test("the test is refused without consent"):
-        refusal = run_unchecked("kubectl-aurora", "-n", NAMESPACE, "test", "orders", "--check", STOCK_MATCHES)
+        refusal = aurora_unchecked("test", "orders", "--check", STOCK_MATCHES)
         assert refusal.returncode == 2
         assert "borealis_application_tests" in refusal.stderr
     allow_tests(orders)

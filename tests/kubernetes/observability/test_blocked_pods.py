@@ -64,8 +64,7 @@ def test_wrong_image_is_reported_and_the_archive_follows_its_correction(shop):
     for attempt in attempts(90):
         with attempt:
             assert kubectl.field("pod/shop-storage-log-0", "spec.containers")[0]["image"] == IMAGE
-            assert shop.condition("Backtrack").status == "True"
-            assert shop.field("status.latestRestorableTime")
+            shop.assert_restorable()
     shop.wait_until_ready()
 
 

@@ -1,8 +1,7 @@
 import pytest
 
-from fixtures.commands import run_unchecked
 from fixtures.kubernetes.cluster import Cluster
-from fixtures.kubernetes.kubectl import NAMESPACE, kubectl
+from fixtures.kubernetes.kubectl import aurora_unchecked, kubectl
 
 ROWS = 300_000
 ROW_BYTES = 1100
@@ -32,9 +31,7 @@ def test_update_of_more_data_than_memory_is_atomic_and_restarts_no_pod():
         return {uid: kubectl.restart_counts(pod) for pod, uid in small.pod_uids().items()}
 
     restarts = read_restarts()
-    update = run_unchecked(
-        "kubectl-aurora", "-n", NAMESPACE, "connect", "--", "-Ne", "UPDATE large SET n = n + 1, v = CONCAT(v, 'x')"
-    )
+    update = aurora_unchecked("connect", "--", "-Ne", "UPDATE large SET n = n + 1, v = CONCAT(v, 'x')")
     # The statement may be refused, with the limit that the user must raise.
     if update.returncode:
         assert "memory" in update.stderr.partition("ERROR 3170")[2], update.stderr
