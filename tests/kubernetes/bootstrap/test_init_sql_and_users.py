@@ -1,11 +1,12 @@
 """Interrupts init SQL and changes users, in both modes and with TLS required."""
 
 import secrets
+from contextlib import suppress
 from dataclasses import dataclass
 
 import pytest
 
-from fixtures.commands import fails_with
+from fixtures.commands import CommandError, fails_with
 from fixtures.kubernetes.cluster import Cluster
 from fixtures.kubernetes.kubectl import aurora, kubectl
 from fixtures.kubernetes.operator_release import OPERATOR_LABEL, operator_kubectl, operator_log
@@ -95,9 +96,12 @@ def create_services():
 
 def find_instance_with_the_script():
     query = f"SELECT COUNT(*) FROM information_schema.processlist WHERE id = {SCRIPT_SESSION}"
-    instances = [number for number in (0, 1) if cluster.sql(query, f"init-pod{number}") == "1"]
-    assert instances, "no instance runs the script"
-    return instances[0]
+    for number in (0, 1):
+        # The other instance may not accept connections.
+        with suppress(CommandError):
+            if cluster.sql(query, f"init-pod{number}") == "1":
+                return number
+    raise AssertionError("no instance runs the script")
 
 
 def check_interrupted_scripts(setup):
@@ -107,7 +111,7 @@ def check_interrupted_scripts(setup):
     setup.wait_for_progress()
     operator_kubectl("delete", "pods", "-l", OPERATOR_LABEL, "--wait=false")
     setup.wait_for_progress()
-    instance = eventually(10, find_instance_with_the_script)
+    instance = find_instance_with_the_script()
     aurora("break", "kill", "init", f"init-{instance}")
 
     failure = r"^script private \(Secret private, key sql\): line 3: error 1146"
