@@ -29,7 +29,7 @@ prebuilt = $(if $(PREBUILT),$(foreach file,$(addprefix $(TARGET)/$(or $(PROFILE)
   $(error PREBUILT=1 needs $(file), which does not exist. Put the binary there, or leave out PREBUILT=1 to build it))))
 tests := cargo test --workspace --quiet --no-fail-fast
 # The test targets come from the file names, so that no new one is left out. Those named `it` start servers.
-crates := $(wildcard */Cargo.toml node/*/Cargo.toml node/*/*/Cargo.toml)
+crates := $(wildcard */Cargo.toml */*/Cargo.toml node/*/*/Cargo.toml)
 test_directories := $(crates:/Cargo.toml=/tests)
 test_files := $(wildcard $(test_directories:=/*.rs) $(test_directories:=/*/main.rs))
 test_targets := $(sort $(basename $(notdir $(test_files:/main.rs=))))
@@ -129,7 +129,7 @@ lint: ## Check formatting, lints, types, terminology, links, generated files and
 
 lint-rust: ## The part of lint that runs rustfmt and Clippy
 	cargo fmt --all --check
-	workspace-features/check.sh
+	packages/workspace-features/check.sh
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
 # `cargo install` builds this package alone, without the features that other packages enable.
 	cargo check --quiet -p node --bins
@@ -165,15 +165,15 @@ gen: workspace ## Regenerate the CRDs, their copies in the chart, and the refere
 	@for file in crds/yaml/*.yaml; do \
 	  $(TARGET)/debug/crdgen $$(basename $$file .yaml) > $$file.new && mv $$file.new $$file || exit; done
 	@charts/gen.sh
-	@python3 e2e/interfaces/reference.py
+	@python3 tests/interfaces/reference.py
 
 check-gen: workspace ## Fail if a generated file is out of date
 	@for file in crds/yaml/*.yaml; do $(TARGET)/debug/crdgen $$(basename $$file .yaml) | diff -u $$file - \
 	  || { echo "$$file is out of date: run make gen" >&2; exit 1; }; done
-	@python3 e2e/interfaces/reference.py --check
+	@python3 tests/interfaces/reference.py --check
 
 check-interfaces: workspace ## Fail if a flag, CRD field, metric or JSON key of the last release's manual is gone
-	@python3 e2e/interfaces/released.py
+	@python3 tests/interfaces/released.py
 
 long-checks: ## Print each long check's last result, its age and duration, and whether it is due; SINCE as for release-check
 	@.ci/long_checks.py status --only "$(ONLY)" --since "$(SINCE)"
@@ -230,70 +230,70 @@ suite-tools: workspace
 
 container-test: suite-tools ## Test the image as a replacement for mysql:8.0, with Docker or podman and Testcontainers
 	@.ci/setup image
-	@$(stage) $@ 900 e2e/container.sh $(container_options)
+	@$(stage) $@ 900 tests/packages/container.sh $(container_options)
 
 docker-test: ## Build the root Dockerfile on a Docker engine without a network, and test that image; needs root on Debian
 	@.ci/setup e2e image
-	@$(stage) $@ 5400 e2e/docker.sh
+	@$(stage) $@ 5400 tests/packages/docker.sh
 
 compat-check: suite-tools ## Fail if a sample differs from MySQL 8.0 in an unknown way; ONLY=names selects comparisons, and SEED=x and COUNT=N generate other cases; needs MYSQL_HOME or micromamba
 	@if [ -n "$(ONLY)" ]; then \
-	  python3 compat --check --comparisons $(ONLY) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)); \
+	  python3 tests/compat --check --comparisons $(ONLY) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)); \
 	  elif [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
-	  $(stage) $@ 900 python3 compat --comparisons statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
-	  && $(stage) $@-cases 600 python3 compat --comparisons cases --check \
-	  && $(stage) $@-workloads 900 python3 compat --comparisons parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
-	  && $(stage) $@-binary-log 600 python3 compat --comparisons binary-log,replication --check; \
+	  $(stage) $@ 900 python3 tests/compat --comparisons statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
+	  && $(stage) $@-cases 600 python3 tests/compat --comparisons cases --check \
+	  && $(stage) $@-workloads 900 python3 tests/compat --comparisons parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
+	  && $(stage) $@-binary-log 600 python3 tests/compat --comparisons binary-log,replication --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 
 aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a network namespace; needs micromamba
-	@$(stage) $@-boto3 300 e2e/aws.sh
-	@$(stage) $@-cli 600 e2e/aws.sh cli
+	@$(stage) $@-boto3 300 tests/playground/aws.sh
+	@$(stage) $@-cli 600 tests/playground/aws.sh cli
 
 console-test: suite-tools ## Test the console in Chromium; PICTURE=docs/console.png saves a screenshot
 	@.ci/setup browser
-	@npm install --silent --no-audit --no-fund --prefix console/tests
-	@PICTURE=$(abspath $(PICTURE)) $(stage) $@ 900 node --test --test-concurrency=2 console/tests/*.test.mjs
+	@npm install --silent --no-audit --no-fund --prefix node/control/console/tests
+	@PICTURE=$(abspath $(PICTURE)) $(stage) $@ 900 node --test --test-concurrency=2 node/control/console/tests/*.test.mjs
 
 store-test: suite-tools ## Restore a cluster from an object store (SeaweedFS) after all disks are lost; needs micromamba
-	@$(stage) $@ 400 e2e/store.sh
+	@$(stage) $@ 400 tests/playground/store.sh
 
 pools-test: suite-tools ## Test connection pools against a stale endpoint; POOLS="python go java" selects languages
-	@$(stage) $@ 900 e2e/pools/run.py $(or $(POOLS),python go)
+	@$(stage) $@ 900 tests/playground/pools/run.py $(or $(POOLS),python go)
 
 pytest-test: suite-tools ## Test the pytest plugin; ONLY=words selects tests
-	@$(stage) $@ 600 python/tests/run.sh $(if $(ONLY),-k '$(ONLY)')
+	@$(stage) $@ 600 packages/python/tests/run.sh $(if $(ONLY),-k '$(ONLY)')
 
 test-suites-test: suite-tools ## Run the recipes for test frameworks, and two real projects' suites with the pytest plugin; needs root
 	@.ci/setup lint go:golang javac:default-jdk mvn:maven ruby:ruby php:php-cli phpunit:phpunit
 	@ruby -W0 -ractive_record -rmysql2 -e '' 2>/dev/null || .ci/setup active_record:ruby-activerecord mysql2:ruby-mysql2
 	@php --ri pdo_mysql >/dev/null || .ci/setup pdo_mysql:php-mysql
 	@php -r 'require "Illuminate/autoload.php";' >/dev/null 2>&1 || .ci/setup Illuminate:php-laravel-framework
-	@$(stage) $@-examples 600 e2e/test_suites.sh
-	@$(stage) $@-projects 1200 bench/real-suites.sh --binary $(NODE) --servers borealis --rounds 1 --output -
+	@$(stage) $@-examples 600 tests/playground/test_suites.sh
+	@$(stage) $@-projects 1200 tests/bench/real-suites.sh --binary $(NODE) --servers borealis --rounds 1 --output -
 
-bugs-test: suite-tools ## Check that `playground test` finds the bugs of e2e/buggy; ONLY=names selects programs, FULL=1 runs all scenarios
+bugs-test: suite-tools ## Check that `playground test` finds the bugs of tests/playground/buggy; ONLY=names selects programs, FULL=1 runs all scenarios
 	@.ci/setup lint go:golang
 	@python3 -m venv $(TARGET)/buggy
 	@$(TARGET)/buggy/bin/pip install --quiet --disable-pip-version-check --requirement examples/clients/requirements.txt
-	@npm install --silent --no-audit --no-fund --no-package-lock --prefix e2e/buggy
-	@go -C e2e/buggy vet . && go -C e2e/buggy build -o $(abspath $(TARGET))/buggy/bank .
-	@$(stage) $@ 2300 $(TARGET)/buggy/bin/python -u e2e/buggy/check_verdicts.py $(TARGET) $(ONLY)
+	@npm install --silent --no-audit --no-fund --no-package-lock --prefix tests/playground/buggy
+	@go -C tests/playground/buggy vet . && go -C tests/playground/buggy build -o $(abspath $(TARGET))/buggy/bank .
+	@$(stage) $@ 2300 $(TARGET)/buggy/bin/python -u tests/playground/buggy/check_verdicts.py $(TARGET) $(ONLY)
 	@$(if $(ONLY),,$(MAKE) bugs-tutorial-test)
 
 journeys-test: suite-tools ## Check the findings of `playground test` on four real servers; ONLY=names selects them, REPEATS=N repeats each
 	@BOREALIS_NODE=$(abspath $(TARGET))/$(or $(PROFILE),debug)/borealis-node \
-	  $(stage) $@ 7200 python3 compat/journeys/check.py $(or $(REPEATS),1) $(ONLY)
+	  $(stage) $@ 7200 python3 tests/compat/journeys/check.py $(or $(REPEATS),1) $(ONLY)
 
 bugs-tutorial-test: suite-tools
-	@$(stage) $@ 900 e2e/docs.sh docs/tutorials/finding-bugs.md docs/development/test-a-program.md
+	@$(stage) $@ 900 tests/docs/docs.sh docs/tutorials/finding-bugs.md docs/development/test-a-program.md
 
 checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
 	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 SEED=1 MYSQL_HOME=
 	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 SEED=1 MYSQL_HOME=
 
 docs-test: suite-tools book ## Run the commands of the README, the quickstart and the playground's tutorials as they are written
-	@$(stage) $@ 600 e2e/docs.sh
+	@$(stage) $@ 600 tests/docs/docs.sh
 
 charts-test: ## Lint and render the Helm charts, and test the Argo CD health checks and the alerts; needs Helm or micromamba
 	@.ci/setup charts
@@ -302,21 +302,21 @@ charts-test: ## Lint and render the Helm charts, and test the Argo CD health che
 
 sdks-test: suite-tools ## Test the Data API and IAM tokens with the AWS SDKs for Python, JavaScript, Go and Java
 	@.ci/setup lint go:golang javac:default-jdk mvn:maven
-	@$(stage) $@ 900 e2e/aws.sh sdks
+	@$(stage) $@ 900 tests/playground/aws.sh sdks
 
-terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); ONLY=file selects one file of e2e/aws; needs micromamba
-	@e2e/aws.sh terraform $(ONLY)
+terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); ONLY=file selects one file of tests/playground/aws; needs micromamba
+	@tests/playground/aws.sh terraform $(ONLY)
 
 packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
-	@e2e/packages.sh target/packages
+	@tests/packages/packages.sh target/packages
 
 arm64-test: ## Build the packages for arm64, and run failovers and open the released data under QEMU; needs micromamba
 	@.ci/setup build e2e qemu-aarch64:qemu-user
-	@$(stage) $@ 3600 e2e/arm64.sh
+	@$(stage) $@ 3600 tests/packages/arm64.sh
 
 install-test: ## Install the last commit with `cargo install --git` and run a cluster; PROFILE=debug builds faster
 	@.ci/setup build e2e
-	@e2e/cargo_install.sh $(if $(filter debug,$(PROFILE)),--debug)
+	@tests/packages/cargo_install.sh $(if $(filter debug,$(PROFILE)),--debug)
 
 faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, WORKLOAD=transactions|random-ddl, SECONDS=N, SEED=x; MYSQL_HOME attaches a MySQL replica
 	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)$(WORKLOAD)" ]; then echo "ROW_LOCKS and WORKLOAD need a playground; use MODE=multi-master" >&2; exit 2; fi
@@ -330,7 +330,7 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 	  $(TARGET)/debug/e2e-check restore --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
 
 compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: ONLY=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,migration-histories,replicated-migrations,replication,blue-green
-	@python3 compat $(if $(ONLY),--comparisons $(ONLY))
+	@python3 tests/compat $(if $(ONLY),--comparisons $(ONLY))
 
 compat-tools: suite-tools
 	@.ci/setup lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
@@ -338,25 +338,25 @@ compat-tools: suite-tools
 
 ##@ End-to-end tests on Kubernetes
 
-e2e: workspace ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on e2e/cluster; ONLY=paths selects from tests/kubernetes
+e2e: workspace ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on tests/local-kubernetes; ONLY=paths selects from tests/kubernetes
 	@.ci/setup e2e image browser
 	@programs=$$(.ci/venv tests tests/requirements.txt) && $$programs/pytest $(addprefix tests/kubernetes/,$(or $(ONLY),core))
 
-quickstart-test: workspace ## Run the kind quickstart, or PAGE, as it is written, on kind or (as root) on e2e/cluster
+quickstart-test: workspace ## Run the kind quickstart, or PAGE, as it is written, on kind or (as root) on tests/local-kubernetes
 	@.ci/setup e2e image
-	@$(stage) $@ 1800 e2e/quickstart.sh
+	@$(stage) $@ 1800 tests/docs/quickstart.sh
 
-release-test: ## Publish a release to a registry on loopback, and install it from there on e2e/cluster; needs root and micromamba
+release-test: ## Publish a release to a registry on loopback, and install it from there on tests/local-kubernetes; needs root and micromamba
 	@.ci/setup build e2e htpasswd:apache2-utils
-	@PROFILE=$(or $(PROFILE),debug) $(stage) $@ 3600 e2e/release.sh
+	@PROFILE=$(or $(PROFILE),debug) $(stage) $@ 3600 tests/packages/release.sh
 
 failovers: ## Measure N=100 failovers for each kind of fault on three zones; needs root
 	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals $(MAKE) e2e ONLY=failures/test_failover_times.py
 
 ##@ Benchmarks
 
-bench: ## Write the report bench/ONLY.md; the default, results, compares throughput and latency with MySQL, MariaDB and Galera
-	@bench/report.sh $(or $(ONLY),results)
+bench: ## Write the report tests/bench/ONLY.md; the default, results, compares throughput and latency with MySQL, MariaDB and Galera
+	@tests/bench/report.sh $(or $(ONLY),results)
 
 # No target creates a file of its own name.
 .PHONY: $(shell grep -oE '^[a-z0-9-]+:' $(MAKEFILE_LIST) | tr -d :)

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
-THROUGHPUT, PLAYGROUND = "bench/results.md", "bench/failover.md"
+THROUGHPUT, PLAYGROUND = "tests/bench/results.md", "tests/bench/failover.md"
 KUBERNETES, COMPATIBILITY = "docs/internals/failover-results.md", "docs/internals/compatibility-results.md"
-EIGHT_CLIENTS = "bench/results-8.md"
+EIGHT_CLIENTS = "tests/bench/results-8.md"
 BUILD_TIMES = "docs/reference/benchmarks.md"
 FIGURE = re.compile(r"\w*\d(?:[.,]?\w)*")
 MEASURED_QUANTITY = re.compile(r"\d ?(%|(ms|s|seconds|min|minutes)\b)")

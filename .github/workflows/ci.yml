@@ -63,7 +63,7 @@ jobs:
       - &remove-mysql
         name: Remove Oracle's MySQL, which conflicts with the MariaDB packages of .ci/setup
         run: sudo apt-get remove --yes mysql-client-core-8.0 mysql-server-core-8.0
-      # These jobs need e2e/cluster, which the tests use only if kind is missing.
+      # These jobs need tests/local-kubernetes, which the tests use only if kind is missing.
       - run: sudo rm "$(command -v kind)"
         if: startsWith(matrix.targets, 'e2e') && matrix.targets != 'e2e'
       # Build without root, so that the cache can be saved.
@@ -89,7 +89,7 @@ jobs:
         with: {distribution: temurin, java-version: 25}
       - run: docker build --tag borealis:ci .
       - *remove-mysql
-      - run: .ci/setup e2e && IMAGE=borealis:ci e2e/container.sh
+      - run: .ci/setup e2e && IMAGE=borealis:ci tests/packages/container.sh
       - name: Test the example on the real Python image
         run: |
           docker build --build-arg BOREALIS_IMAGE=borealis:ci --tag checkout-tests --file examples/checkout/Dockerfile examples
@@ -107,4 +107,4 @@ jobs:
         run: make kind BUILDER=container
       - run: make kind-down
       - name: Run the quickstart with that image
-        run: IMAGE=localhost/borealis:dev e2e/quickstart.sh kind
+        run: IMAGE=localhost/borealis:dev tests/docs/quickstart.sh kind

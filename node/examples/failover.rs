@@ -1,4 +1,4 @@
-//! Measures the write outage that clients see during a fault. `bench/failover.sh` runs it and tabulates the
+//! Measures the write outage that clients see during a fault. `tests/bench/failover.sh` runs it and tabulates the
 //! output.
 //!
 //! ```text
@@ -50,7 +50,7 @@ fn main() {
         ["single", manifest, rounds] => measure_single_master(&cluster(manifest), number(rounds)),
         ["multi", manifest, rounds] => measure_multi_master(&cluster(manifest), number(rounds)),
         ["servers", ports, pid, first] => measure_external_servers(ports, pid, number(first)),
-        _ => panic!("usage: see the head of this file, or bench/failover.sh --help"),
+        _ => panic!("usage: see the head of this file, or tests/bench/failover.sh --help"),
     }
 }
 

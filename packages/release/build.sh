@@ -21,10 +21,10 @@ PATH=$work/bin:$PATH packages/smoke_test.sh
 "$work/bin/borealis-operator" crd >/dev/null
 
 echo "--- the pytest plugin"
-BOREALIS_NODE=$work/bin/borealis-node python/tests/run.sh
+BOREALIS_NODE=$work/bin/borealis-node packages/python/tests/run.sh
 python3 -m venv "$work/python"
-"$work/python/bin/pip" install --quiet --disable-pip-version-check --constraint python/tests/requirements.txt "$packages"/*.whl
-cp e2e/wheel_test.py "$work"
+"$work/python/bin/pip" install --quiet --disable-pip-version-check --constraint packages/python/tests/requirements.txt "$packages"/*.whl
+cp tests/packages/wheel_test.py "$work"
 (cd "$work" && python/bin/pytest --quiet wheel_test.py)
 
 cp -R "$packages" "$work/tested"

@@ -21,7 +21,7 @@ def pytest_configure():
 
 def pytest_runtest_setup(item):
     if (marker := item.get_closest_marker("local_cluster")) and not (is_local() or choose_provider() == "local"):
-        pytest.skip(f"only e2e/cluster {marker.args[0]}")
+        pytest.skip(f"only tests/local-kubernetes {marker.args[0]}")
     if item.get_closest_marker("own_image") and os.environ.get("BOREALIS_IMAGE"):
         pytest.skip("BOREALIS_IMAGE has no other versions")
 

@@ -1,4 +1,4 @@
-//! The binary log in combination with other features. `compat/binary_log` tests it with real clients.
+//! The binary log in combination with other features. `tests/compat/binary_log` tests it with real clients.
 
 #![cfg(test)]
 

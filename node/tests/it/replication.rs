@@ -1,4 +1,4 @@
-//! A cluster that follows another one. `compat/binary_log/inbound.py` has the tests with MySQL as the source.
+//! A cluster that follows another one. `tests/compat/binary_log/inbound.py` has the tests with MySQL as the source.
 
 mod lineage;
 

@@ -1,6 +1,6 @@
 """usage: snapshot_driver.py DIRECTORY NODES
 
-A stand-in for a storage driver on e2e/cluster. It provisions the volumes of the class `copying`, and takes their
+A stand-in for a storage driver on tests/local-kubernetes. It provisions the volumes of the class `copying`, and takes their
 VolumeSnapshots. DIRECTORY/nodeN is the disk of the node bnodeN. A snapshot is copied file by file while its source
 changes, so it is less consistent than a real one.
 """

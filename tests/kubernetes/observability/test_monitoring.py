@@ -41,7 +41,7 @@ def render_operator(kind, *options):
 @pytest.fixture
 def shop(namespace, tmp_path):  # noqa: ARG001 - The cluster needs a clean namespace.
     if not is_local():
-        skip_unless_ci("Prometheus on this host can reach only the pods of e2e/cluster")
+        skip_unless_ci("Prometheus on this host can reach only the pods of tests/local-kubernetes")
     [metrics_service] = render_operator("Service")
     operator_kubectl.apply(metrics_service)
     with ObjectStore(tmp_path):

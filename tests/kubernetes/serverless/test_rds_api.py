@@ -13,7 +13,7 @@ from fixtures.kubernetes.operator_release import install_operator
 from fixtures.paths import ROOT, TARGET
 from fixtures.tools import call_shell_function
 
-SUITE = ROOT / "e2e/aws"
+SUITE = ROOT / "tests/playground/aws"
 INNER_ADDRESS = "127.0.0.1:6443"
 
 
@@ -38,7 +38,7 @@ def run_isolated(directory, *command, env):
     cluster["server"] = f"https://{INNER_ADDRESS}"
     (directory / "kubeconfig").write_text(json.dumps(config))
     bridge, socket = (sys.executable, SUITE / "bridge.py"), directory / "socket"
-    isolate = ("bash", "-c", '. "$0/skip.sh"; . "$0/alone.sh"; alone "$@"', ROOT / "e2e")
+    isolate = ("bash", "-c", '. "$0/skip.sh"; . "$0/alone.sh"; alone "$@"', ROOT / "tests/fixtures")
     run_with_progress(
         *(
             *bridge,
@@ -56,7 +56,7 @@ def run_isolated(directory, *command, env):
 
 @pytest.mark.usefixtures("rds_api")
 def test_contract_suite_passes(tmp_path_factory):
-    programs = call_shell_function("e2e/aws/client.sh", f"client_python '{TARGET}'")
+    programs = call_shell_function("tests/playground/aws/client.sh", f"client_python '{TARGET}'")
     env = {
         "AWS_EC2_METADATA_DISABLED": "true",
         "BOREALIS_API_NAMESPACE": OPERATOR_NAMESPACE,

@@ -15,11 +15,13 @@ from fixtures.tools import call_shell_function, skip_unless_ci
 def kubernetes():
     """Replaces the shared Kubernetes, because each test starts its own."""
     if choose_provider() != "local":
-        skip_unless_ci("other versions of Kubernetes run only on e2e/cluster, and without other directories of tests")
+        skip_unless_ci(
+            "other versions of Kubernetes run only on tests/local-kubernetes, and without other directories of tests"
+        )
 
 
 def can_install_versions():
-    return call_shell_function("e2e/cluster/version.sh", "! can_install || echo yes") == "yes"
+    return call_shell_function("tests/local-kubernetes/version.sh", "! can_install || echo yes") == "yes"
 
 
 def run_smoke_test(**env):
@@ -36,13 +38,15 @@ def test_oldest_version():
 def test_version_that_is_built_from_source():
     version = local_setting("built")
     if not Path(local_setting("cache"), "kubernetes", version, "bin/kube").exists():
-        pytest.skip(f"`KUBERNETES={version} e2e/cluster/build.sh` takes fifteen minutes, and has not run on this host")
+        pytest.skip(
+            f"`KUBERNETES={version} tests/local-kubernetes/build.sh` takes fifteen minutes, and has not run on this host"
+        )
     run_smoke_test(KUBERNETES=version)
 
 
 def test_kind_quickstart_on_the_most_used_version():
     version = local_setting("most_used" if can_install_versions() else "KUBERNETES")
-    run_with_progress(ROOT / "e2e/quickstart.sh", "stand-in", env={"KUBERNETES": version})
+    run_with_progress(ROOT / "tests/docs/quickstart.sh", "stand-in", env={"KUBERNETES": version})
 
 
 def test_ipv6_only():

@@ -1,4 +1,4 @@
-//! Facts from AWS's service models: the request fields of each served action. `e2e/aws/service_model.py`
+//! Facts from AWS's service models: the request fields of each served action. `tests/playground/aws/service_model.py`
 //! generates `model.txt`.
 
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 //! Nothing is allowed by default. `statements` and `accounts` list what each kind of statement requires, in
 //! matches without a wildcard arm. `access` checks every table, column and function that a statement uses,
 //! directly or through views. `system_tables/privileges.txt` lists what each system table requires.
-//! `compat/privileges` compares the results with MySQL.
+//! `tests/compat/privileges` compares the results with MySQL.
 
 mod access_tracking;
 mod accounts;

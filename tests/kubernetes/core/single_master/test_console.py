@@ -13,7 +13,7 @@ def test_api_shows_the_cluster_and_breaks_it(shop):
 
 def test_page_shows_the_cluster_breaks_it_and_gives_a_lesson(shop):
     require("npm", os.environ.get("CHROMIUM", "/usr/bin/chromium"))
-    tests = ROOT / "console/tests"
+    tests = ROOT / "node/control/console/tests"
     run("npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", tests)
     with open_console(shop) as console:
         run("node", tests / "kubernetes.mjs", console.address_with_key, shutil.which("kubectl-aurora"))

@@ -1,4 +1,4 @@
-//! Reads the files in `weights/`, which `compat/collation_weights.py` generates.
+//! Reads the files in `weights/`, which `tests/compat/collation_weights.py` generates.
 //!
 //! A line has characters and their weights, all in hexadecimal. Commas separate the weights of one level,
 //! and semicolons separate up to four levels.

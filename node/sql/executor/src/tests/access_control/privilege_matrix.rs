@@ -1,4 +1,4 @@
-//! Replays `privileges.tsv`: MySQL's result for each set of grants and each statement, as `compat/privileges` recorded it.
+//! Replays `privileges.tsv`: MySQL's result for each set of grants and each statement, as `tests/compat/privileges` recorded it.
 //!
 //! Every pair that MySQL refuses is played. Allowed statements take longer, so a sample of them is played, unless
 //! `RUN_SLOW_TESTS=1` is set.
@@ -67,7 +67,7 @@ fn cases() -> Vec<Case> {
     records("statement").map(case).collect()
 }
 
-/// The result in the form of `result` in `compat/privileges/__init__.py`.
+/// The result in the form of `result` in `tests/compat/privileges/__init__.py`.
 fn result(client: &mut TestClient, case: &Case) -> String {
     let rows = match client.try_run(case.sql) {
         Ok(answer) => answer.rows,
