@@ -129,11 +129,7 @@ pub(crate) fn next_status(
         storage: StorageSummary {
             ready: format!("{voting}/{}", desired.storage_nodes),
             quorum,
-            size: observed
-                .volumes
-                .as_ref()
-                .and_then(|volumes| volumes.storage_size(desired))
-                .or_else(|| old.storage.size.clone()),
+            size: volumes::storage_size(desired, observed),
             archive_size: volumes::archive_size(desired, observed),
             nodes: observed.storage.iter().map(storage_summary).collect(),
         },

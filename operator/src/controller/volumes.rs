@@ -16,12 +16,15 @@ use super::ownership::is_owned;
 use crate::child_cache::{ClusterRef, cluster_selector};
 use crate::context::Context;
 
-/// The sizes in the spec and the size in the StatefulSet's volume claim template, as of the last time
+/// The sizes in the spec, in the StatefulSet's volume claim template and of the volumes, as of the last time
 /// that all volumes matched the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CachedVolumeSizes {
     specified: (String, Option<String>),
     pub(crate) template_size: String,
+    /// The status needs these, because the pass that has read them may fail to write it.
+    pub(crate) storage_size: Option<String>,
+    pub(crate) archive_size: Option<String>,
 }
 
 impl CachedVolumeSizes {
@@ -139,6 +142,12 @@ impl ObservedVolumes {
         sizes.max_by_key(|size| parse_quantity(size)).map(str::to_owned)
     }
 
+    /// Returns the size below which `spec.storage.archiveSize` cannot be set.
+    pub(crate) fn archive_size(&self, desired: &ValidatedCluster) -> Option<String> {
+        let claim = self.claims.iter().find(|claim| claim.is_archive(desired))?;
+        Some(claim.current_size().to_owned())
+    }
+
     /// Returns the PVCs that are too small and request another size than the spec. The request is too high if
     /// the user has lowered a size that the storage could not provide.
     pub(crate) fn claims_to_expand<'a>(
@@ -169,6 +178,8 @@ impl ObservedVolumes {
         complete.then(|| CachedVolumeSizes {
             specified: specified_sizes(desired),
             template_size: self.template_size.clone(),
+            storage_size: self.storage_size(desired),
+            archive_size: self.archive_size(desired),
         })
     }
 }

@@ -85,6 +85,8 @@ def test_excessive_size_can_be_lowered_and_the_archive_grows(shop):
         wait_for_value(30, lambda: kubectl.field("statefulset/shop-storage-log", "status.readyReplicas"), 1)
         shop.wait_for_condition("Resizing", "False", seconds=30)
     assert shop.pod_uids() == pods
+    # The API server compares a new size with the status.
+    wait_for_value(30, lambda: shop.field("status.storage.archiveSize"), "50Gi")
     with fails_with("archiveSize cannot be less"):
         shop.patch(storage={"archiveSize": "45Gi"})
 

@@ -214,6 +214,20 @@ mod tests {
     }
 
     #[test]
+    fn status_gets_the_new_sizes_if_the_pass_that_read_them_did_not_write_it() {
+        let desired = shop(|spec| {
+            (spec.backtrack_window, spec.storage.size) = (Some("1h".to_owned()), "20Gi".to_owned());
+        });
+        let archive = VolumeClaimSize { name: desired.name.archive_claim(), ..claim(0, "40Gi", "40Gi") };
+        let mut observed = cluster_with_volumes("20Gi", vec![claim(0, "20Gi", "20Gi"), archive]);
+        observed.status.storage.size = Some("10Gi".to_owned());
+        observed.status.storage.archive_size = Some("20Gi".to_owned());
+        observed.cache.volumes = observed.volumes.take().and_then(|volumes| volumes.verified_sizes(&desired));
+        let (_, storage) = resizing(&desired, &observed);
+        assert_eq!((storage.size.as_deref(), storage.archive_size.as_deref()), (Some("20Gi"), Some("40Gi")));
+    }
+
+    #[test]
     fn pending_file_system_resize_restarts_pod_once() {
         let mut waiting = claim(5, "20Gi", "10Gi");
         let mut observed = observed_cluster("Wrr");

@@ -64,12 +64,20 @@ fn reason_and_message(
     (ConditionReason::Growing, format!("{expanded} of {total} volumes have been expanded to {size}"))
 }
 
+/// Returns the size below which `spec.storage.size` cannot be set.
+pub(super) fn storage_size(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
+    let current = observed.volumes.as_ref().and_then(|volumes| volumes.storage_size(desired));
+    current
+        .or_else(|| observed.cache.volumes.as_ref()?.storage_size.clone())
+        .or_else(|| observed.status.storage.size.clone())
+}
+
 /// Returns the size below which `spec.storage.archiveSize` cannot be set, if the cluster has an archive.
 pub(super) fn archive_size(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
     desired.effective_backtrack_window()?;
-    let mut claims = observed.volumes.iter().flat_map(|volumes| &volumes.claims);
-    let current = claims.find(|claim| claim.is_archive(desired)).map(|claim| claim.current_size().to_owned());
+    let current = observed.volumes.as_ref().and_then(|volumes| volumes.archive_size(desired));
     current
+        .or_else(|| observed.cache.volumes.as_ref()?.archive_size.clone())
         .or_else(|| observed.status.storage.archive_size.clone().or(observed.workloads.archive_size.clone()))
 }
 

@@ -33,5 +33,6 @@ def test_volumes_grow_without_a_restart_and_cannot_shrink(shop):
     assert kubectl.field("statefulset/shop-storage", "metadata.uid") != old_stateful_set
     assert shop.pod_uids() == pods
     assert "frames" not in str(kubectl.field("service/shop-storage", "metadata.annotations"))
+    wait_for_value(20, lambda: shop.field("status.storage.size"), "20Gi")
     with fails_with("storage.size cannot be less"):
         shop.patch(storage={"size": "10Gi"})
