@@ -12,7 +12,6 @@ mod clause;
 mod ddl;
 mod dml;
 mod expression;
-mod implicit_commit;
 mod mode;
 mod performance_schema;
 mod privileges;
@@ -58,7 +57,6 @@ pub use ddl::views::current_view_columns;
 pub use expression::functions::{CallSignature, builtin_functions, builtin_signature};
 pub use expression::out_of_range::out_of_range_expression;
 pub use expression::type_rules::{TypeClass, type_class};
-pub use implicit_commit::is_committing_ddl;
 pub use privileges::can_inject_faults;
 pub use query::select::SORTED_ROWS_ALIAS;
 

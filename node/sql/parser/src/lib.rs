@@ -15,6 +15,7 @@ mod deprecations;
 mod facts;
 pub mod functions;
 pub mod identifiers;
+mod implicit_commit;
 #[cfg(test)]
 mod keyword_tests;
 pub mod lexer;
@@ -34,6 +35,7 @@ use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::ColumnType;
 
 pub use facts::StatementFacts;
+pub use implicit_commit::is_committing_ddl;
 pub use parser::ddl::table_option_order;
 pub use parser::hints::{statement_time_limit, variable_hints};
 pub use parser::partitions::{assign_subpartitions, numbered_partitions};

@@ -153,29 +153,18 @@ fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Stat
         _ if word == "CHECKSUM" => results(),
         _ if word == "STOP" => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         Statement::Query(query) if query.into.is_empty() => results(),
-        Statement::Show(_) | Statement::Explain { .. } | Statement::TableMaintenance { .. } => results(),
+        Statement::Show(_)
+        | Statement::Explain { .. }
+        | Statement::Histograms { .. }
+        | Statement::TableMaintenance { .. } => results(),
         Statement::Prepare(..) => not_allowed("Dynamic SQL"),
         Statement::Set(parts) if parts.iter().any(autocommit) => Err(SqlError::sp_cant_set_autocommit()),
-        Statement::CreateTable(create) if create.temporary => Ok(()),
-        Statement::CreateTableLike { temporary: true, .. } => Ok(()),
-        Statement::Grant { .. }
-        | Statement::Event { .. }
-        | Statement::AlterDatabase(..)
-        | Statement::CreateDatabase { .. }
-        | Statement::CopyDatabase { .. }
-        | Statement::ResetDatabase { .. }
-        | Statement::CreateTable(_)
-        | Statement::CreateTableLike { .. }
-        | Statement::CreateView(_)
-        | Statement::ChangeIndex(..)
-        | Statement::AlterTable(..) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
+        _ if statement.is_committing_ddl() => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         Statement::Command(ready) => match &**ready {
-            Command::Ddl(DdlCommand::DropTable { temporary: true, .. }) => Ok(()),
             Command::Execute { .. } | Command::Deallocate(_) => not_allowed("Dynamic SQL"),
             Command::Transaction(
                 Transaction::Begin { .. } | Transaction::Commit { .. } | Transaction::Rollback { .. },
-            )
-            | Command::Ddl(_) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
+            ) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
             _ => Ok(()),
         },
         _ => Ok(()),

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Ddl, Statement, StatementPlan};
-use node_sql_frontend::is_committing_ddl;
 use node_sql_parser::ast::{AccountChange, AlterAction};
+use node_sql_parser::is_committing_ddl;
 use node_sql_types::accounts::{Grant, GrantLevel, Privileges};
 use node_sql_types::error::{SqlError, SqlResult, WarningLevel};
 use node_sql_types::schema::TableName;
