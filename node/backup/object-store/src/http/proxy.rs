@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
 
 use crate::endpoint::{host_address, parse_url};
 use crate::environment::Environment;
@@ -73,26 +74,11 @@ impl Proxy {
             return Some(Proxy { url, authorization: None });
         }
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let encoded = STANDARD.encode(percent_decode(&format!("{user}:{password}")));
+        let encoded = STANDARD.encode(Vec::from_iter(percent_decode_str(&format!("{user}:{password}"))));
         let mut authorization = HeaderValue::from_str(&format!("Basic {encoded}")).ok()?;
         authorization.set_sensitive(true);
         Some(Proxy { url, authorization: Some(authorization) })
     }
-}
-
-fn percent_decode(text: &str) -> Vec<u8> {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for piece in pieces {
-        let digits = piece.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        let (byte, rest) = match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => (byte, &piece[2..]),
-            None => (b'%', piece),
-        };
-        bytes.push(byte);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    bytes
 }
 
 /// An entry of `NO_PROXY`.
