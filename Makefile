@@ -20,6 +20,7 @@ MINUTES ?=
 SINCE ?=
 PROFILE ?=
 PAGE ?=
+SUITE ?=
 $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
 stage := .ci/stage.py
 # $(call build,DEFAULT_PROFILE) starts a Cargo command. With workspace-features, development builds share their dependencies.
@@ -125,7 +126,7 @@ test-crate: ## Run the tests of CRATE whose names contain ONLY, without building
 	@cargo test --quiet -p workspace-features -p $(CRATE) --tests -- $(ONLY)
 
 lint: ## Check formatting, lints, types, terminology, links, generated files and released interfaces
-	@$(MAKE) lint-rust scripts check-gen check-interfaces
+	@$(MAKE) lint-rust scripts check-gen
 
 lint-rust: ## The part of lint that runs rustfmt and Clippy
 	cargo fmt --all --check
@@ -161,19 +162,17 @@ fix: ## Format the code and apply the linters' safe fixes
 	cargo clippy --workspace --all-targets --quiet --fix --allow-dirty --allow-staged
 	cargo fmt --all
 
-gen: workspace ## Regenerate the CRDs, their copies in the chart, and the reference pages
+gen: workspace ## Regenerate the CRDs, their copies in the chart, the chart's schema and the reference pages
 	@for file in crds/yaml/*.yaml; do \
 	  $(TARGET)/debug/crdgen $$(basename $$file .yaml) > $$file.new && mv $$file.new $$file || exit; done
 	@charts/gen.sh
-	@python3 tests/interfaces/reference.py
+	@PYTHONPATH=tests python3 tests/interfaces/reference.py
 
-check-gen: workspace ## Fail if a generated file is out of date
+check-gen: workspace ## Fail if a generated file is out of date, or if a flag, CRD field, metric or JSON key of the last release's manual is gone
 	@for file in crds/yaml/*.yaml; do $(TARGET)/debug/crdgen $$(basename $$file .yaml) | diff -u $$file - \
 	  || { echo "$$file is out of date: run make gen" >&2; exit 1; }; done
-	@python3 tests/interfaces/reference.py --check
-
-check-interfaces: workspace ## Fail if a flag, CRD field, metric or JSON key of the last release's manual is gone
-	@python3 tests/interfaces/released.py
+	@PYTHONPATH=tests python3 tests/interfaces/reference.py --check
+	@PYTHONPATH=tests python3 tests/interfaces/released.py
 
 long-checks: ## Print each long check's last result, its age and duration, and whether it is due; SINCE as for release-check
 	@.ci/long_checks.py status --only "$(ONLY)" --since "$(SINCE)"
@@ -183,9 +182,6 @@ release-check: workspace ## Run the long checks that are due, oldest first; SINC
 
 explore: workspace ## Run the simulation, the fuzzers and the generators on fresh seeds for MINUTES=10; ONLY=names selects some
 	@.ci/seeds.py explore --only "$(ONLY)" --seconds $$((60 * $(or $(MINUTES),10)))
-
-seeds-test: workspace ## Replay the seeds that have failed before, from .ci/seeds.txt
-	@.ci/seeds.py replay
 
 volume: workspace ## Save a volume of this build, with queries and results, for the tests of later releases
 	@node/tests/released/make.sh $(NODE)
@@ -217,106 +213,30 @@ slow-test: ## Run the integration tests with the full number of rounds; ONLY=wor
 	@.ci/setup test stress
 	RUN_SLOW_TESTS=1 $(tests) --test it -- --nocapture $(ONLY)
 
-##@ End-to-end tests without Kubernetes
+##@ End-to-end tests
 
-suites: compat-check playground-suites ## Run the suites that CI runs in this group
-
-# The long check `testcontainers` runs Compose and the Testcontainers libraries.
-playground-suites: container_options := --no-libraries
-playground-suites: container-test aws-test console-test store-test pools-test pytest-test checker docs-test charts-test
-
-suite-tools: workspace
-	@.ci/setup e2e
-
-container-test: suite-tools ## Test the image as a replacement for mysql:8.0, with Docker or podman and Testcontainers
-	@.ci/setup image
-	@$(stage) $@ 900 tests/packages/container.sh $(container_options)
+suites: ## Test playgrounds, the manual, the charts and the packages with real clients; SUITE=names selects suites, and SUITE=list lists them
+	@tests/suites.sh $(SUITE)
 
 docker-test: ## Build the root Dockerfile on a Docker engine without a network, and test that image; needs root on Debian
 	@.ci/setup e2e image
 	@$(stage) $@ 5400 tests/packages/docker.sh
 
-compat-check: suite-tools ## Fail if a sample differs from MySQL 8.0 in an unknown way; ONLY=names selects comparisons, and SEED=x and COUNT=N generate other cases; needs MYSQL_HOME or micromamba
+compat-check: workspace ## Fail if a sample differs from MySQL 8.0 in an unknown way; ONLY=names selects comparisons, and SEED=x and COUNT=N generate other cases; needs MYSQL_HOME or micromamba
+	@.ci/setup e2e
 	@if [ -n "$(ONLY)" ]; then \
-	  python3 tests/compat --check --comparisons $(ONLY) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)); \
+	  tests/compat/run.sh --check --comparisons $(ONLY) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)); \
 	  elif [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
-	  $(stage) $@ 900 python3 tests/compat --comparisons statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
-	  && $(stage) $@-cases 600 python3 tests/compat --comparisons cases --check \
-	  && $(stage) $@-workloads 900 python3 tests/compat --comparisons parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
-	  && $(stage) $@-binary-log 600 python3 tests/compat --comparisons binary-log,replication --check; \
+	  $(stage) $@ 900 tests/compat/run.sh --comparisons statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
+	  && $(stage) $@-cases 600 tests/compat/run.sh --comparisons cases --check \
+	  && $(stage) $@-workloads 900 tests/compat/run.sh --comparisons parameters,repreparation,values,side-effects,stored-programs,changes,refusals,transaction-control,forwarding,schedules,cluster-schedules --check \
+	  && $(stage) $@-binary-log 600 tests/compat/run.sh --comparisons binary-log,replication --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 
-aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a network namespace; needs micromamba
-	@$(stage) $@-boto3 300 tests/playground/aws.sh
-	@$(stage) $@-cli 600 tests/playground/aws.sh cli
-
-console-test: suite-tools ## Test the console in Chromium; PICTURE=docs/console.png saves a screenshot
-	@.ci/setup browser
-	@npm install --silent --no-audit --no-fund --prefix node/control/console/tests
-	@PICTURE=$(abspath $(PICTURE)) $(stage) $@ 900 node --test --test-concurrency=2 node/control/console/tests/*.test.mjs
-
-store-test: suite-tools ## Restore a cluster from an object store (SeaweedFS) after all disks are lost; needs micromamba
-	@$(stage) $@ 400 tests/playground/store.sh
-
-pools-test: suite-tools ## Test connection pools against a stale endpoint; POOLS="python go java" selects languages
-	@$(stage) $@ 900 tests/playground/pools/run.py $(or $(POOLS),python go)
-
-pytest-test: suite-tools ## Test the pytest plugin; ONLY=words selects tests
-	@$(stage) $@ 600 packages/python/tests/run.sh $(if $(ONLY),-k '$(ONLY)')
-
-test-suites-test: suite-tools ## Run the recipes for test frameworks, and two real projects' suites with the pytest plugin; needs root
-	@.ci/setup lint go:golang javac:default-jdk mvn:maven ruby:ruby php:php-cli phpunit:phpunit
-	@ruby -W0 -ractive_record -rmysql2 -e '' 2>/dev/null || .ci/setup active_record:ruby-activerecord mysql2:ruby-mysql2
-	@php --ri pdo_mysql >/dev/null || .ci/setup pdo_mysql:php-mysql
-	@php -r 'require "Illuminate/autoload.php";' >/dev/null 2>&1 || .ci/setup Illuminate:php-laravel-framework
-	@$(stage) $@-examples 600 tests/playground/test_suites.sh
-	@$(stage) $@-projects 1200 tests/bench/real-suites.sh --binary $(NODE) --servers borealis --rounds 1 --output -
-
-bugs-test: suite-tools ## Check that `playground test` finds the bugs of tests/playground/buggy; ONLY=names selects programs, FULL=1 runs all scenarios
-	@.ci/setup lint go:golang
-	@python3 -m venv $(TARGET)/buggy
-	@$(TARGET)/buggy/bin/pip install --quiet --disable-pip-version-check --requirement examples/clients/requirements.txt
-	@npm install --silent --no-audit --no-fund --no-package-lock --prefix tests/playground/buggy
-	@go -C tests/playground/buggy vet . && go -C tests/playground/buggy build -o $(abspath $(TARGET))/buggy/bank .
-	@$(stage) $@ 2300 $(TARGET)/buggy/bin/python -u tests/playground/buggy/check_verdicts.py $(TARGET) $(ONLY)
-	@$(if $(ONLY),,$(MAKE) bugs-tutorial-test)
-
-journeys-test: suite-tools ## Check the findings of `playground test` on four real servers; ONLY=names selects them, REPEATS=N repeats each
+journeys-test: workspace ## Check the findings of `playground test` on four real servers; ONLY=names selects them, REPEATS=N repeats each
+	@.ci/setup e2e
 	@BOREALIS_NODE=$(abspath $(TARGET))/$(or $(PROFILE),debug)/borealis-node \
 	  $(stage) $@ 7200 python3 tests/compat/journeys/check.py $(or $(REPEATS),1) $(ONLY)
-
-bugs-tutorial-test: suite-tools
-	@$(stage) $@ 900 tests/docs/docs.sh docs/tutorials/finding-bugs.md docs/development/test-a-program.md
-
-checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
-	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30 SEED=1 MYSQL_HOME=
-	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30 SEED=1 MYSQL_HOME=
-
-docs-test: suite-tools book ## Run the commands of the README, the quickstart and the playground's tutorials as they are written
-	@$(stage) $@ 600 tests/docs/docs.sh
-
-charts-test: ## Lint and render the Helm charts, and test the Argo CD health checks and the alerts; needs Helm or micromamba
-	@.ci/setup charts
-	@helm=$$(.ci/conda helm kubernetes-helm=3) && promtool=$$(.ci/promtool) \
-	  && PATH=$$helm:$$promtool:$$PATH $(stage) $@ 300 charts/check.sh
-
-sdks-test: suite-tools ## Test the Data API and IAM tokens with the AWS SDKs for Python, JavaScript, Go and Java
-	@.ci/setup lint go:golang javac:default-jdk mvn:maven
-	@$(stage) $@ 900 tests/playground/aws.sh sdks
-
-terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); ONLY=file selects one file of tests/playground/aws; needs micromamba
-	@tests/playground/aws.sh terraform $(ONLY)
-
-packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
-	@tests/packages/packages.sh target/packages
-
-arm64-test: ## Build the packages for arm64, and run failovers and open the released data under QEMU; needs micromamba
-	@.ci/setup build e2e qemu-aarch64:qemu-user
-	@$(stage) $@ 3600 tests/packages/arm64.sh
-
-install-test: ## Install the last commit with `cargo install --git` and run a cluster; PROFILE=debug builds faster
-	@.ci/setup build e2e
-	@tests/packages/cargo_install.sh $(if $(filter debug,$(PROFILE)),--debug)
 
 faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, WORKLOAD=transactions|random-ddl, SECONDS=N, SEED=x; MYSQL_HOME attaches a MySQL replica
 	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)$(WORKLOAD)" ]; then echo "ROW_LOCKS and WORKLOAD need a playground; use MODE=multi-master" >&2; exit 2; fi
@@ -325,30 +245,16 @@ faults: workspace ## Inject random faults under load and check consistency: MODE
 	    $(if $(ROW_LOCKS),--row-locks $(ROW_LOCKS)) $(if $(WORKLOAD),--workload $(WORKLOAD)) \
 	    $(if $(MYSQL_HOME),--mysql-home "$(MYSQL_HOME)"); fi
 
-restore-test: workspace ## Clone and backtrack a busy cluster to N random points in time (100; 10 on Kubernetes); MODE and SEED as for faults
-	@if [ "$(MODE)" = kubernetes ]; then RESTORES=$(N) FAULT_SEED=$(SEED) $(MAKE) e2e ONLY=bootstrap/test_point_in_time_restore.py; else \
-	  $(TARGET)/debug/e2e-check restore --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
-
 compat: compat-tools ## Run other projects' test suites on Borealis and MySQL 8.0: ONLY=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,migration-histories,replicated-migrations,replication,blue-green
-	@python3 tests/compat $(if $(ONLY),--comparisons $(ONLY))
+	@tests/compat/run.sh $(if $(ONLY),--comparisons $(ONLY))
 
-compat-tools: suite-tools
-	@.ci/setup lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
+compat-tools: workspace
+	@.ci/setup e2e lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
 	@php --ri mysqli >/dev/null || .ci/setup mysqli:php-mysql
-
-##@ End-to-end tests on Kubernetes
 
 e2e: workspace ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on tests/local-kubernetes; ONLY=paths selects from tests/kubernetes
 	@.ci/setup e2e image browser
 	@programs=$$(.ci/venv tests tests/requirements.txt) && $$programs/pytest $(addprefix tests/kubernetes/,$(or $(ONLY),core))
-
-quickstart-test: workspace ## Run the kind quickstart, or PAGE, as it is written, on kind or (as root) on tests/local-kubernetes
-	@.ci/setup e2e image
-	@$(stage) $@ 1800 tests/docs/quickstart.sh
-
-release-test: ## Publish a release to a registry on loopback, and install it from there on tests/local-kubernetes; needs root and micromamba
-	@.ci/setup build e2e htpasswd:apache2-utils
-	@PROFILE=$(or $(PROFILE),debug) $(stage) $@ 3600 tests/packages/release.sh
 
 failovers: ## Measure N=100 failovers for each kind of fault on three zones; needs root
 	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals $(MAKE) e2e ONLY=failures/test_failover_times.py

@@ -7,7 +7,7 @@ passed=0 failed=0
 
 helm=$(command -v helm || echo "${XDG_CACHE_HOME:-$HOME/.cache}/borealis/bin/helm")
 if [ ! -x "$helm" ]; then
-  echo "Helm is not installed. Install it, or run 'make charts-test'." >&2
+  echo "Helm is not installed. Install it, or run 'make suites SUITE=charts'." >&2
   exit 1
 fi
 check() { # name command...

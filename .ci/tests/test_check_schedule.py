@@ -2,11 +2,7 @@
 
 import datetime as dt
 import math
-import sys
 import unittest
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from check_definitions import Check, Definitions
 from check_results import Result

@@ -1,4 +1,4 @@
-"""Tests of what the release's scripts refuse. `make release-test` runs a whole release."""
+"""Tests of what the release's scripts refuse. `make suites SUITE=release` runs a whole release."""
 
 import hashlib
 import io

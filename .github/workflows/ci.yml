@@ -23,7 +23,7 @@ jobs:
         name: List the arguments of make for each job
         run: |
           {
-            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test seeds-test' 'sim SEEDS=500' suites e2e
+            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test suites SUITE=seeds' 'sim SEEDS=500' compat-check suites e2e
             # The job `image` builds the Dockerfile on its real base image.
             .ci/long_checks.py targets | grep -vx docker-test
           } | jq --raw-input --null-input --raw-output '"targets=\([inputs])"' >>"$GITHUB_OUTPUT"

@@ -1,5 +1,5 @@
 # A tag such as v0.5.0 publishes the image, the Helm charts and the packages. A run that you start manually builds and
-# tests the same files, and publishes nothing. The steps are the scripts in packages/release, which `make release-test`
+# tests the same files, and publishes nothing. The steps are the scripts in packages/release, which `make suites SUITE=release`
 # also runs. The workflow needs only the repository's own token.
 name: release
 on:

@@ -30,7 +30,7 @@ cp tests/packages/wheel_test.py "$work"
 cp -R "$packages" "$work/tested"
 if [ "$(uname -s)" = Linux ]; then
   echo "--- the packages on a new Debian"
-  make packages-test
+  make suites SUITE=packages
 
   echo "--- the image"
   .ci/setup image

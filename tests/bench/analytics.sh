@@ -36,8 +36,7 @@ cluster_of "$work/playground"
 MYSQL_PWD=$password python3 - "$work" "$source/ch/query.go" "${ports%%,*}" "$user" "$database" "$warehouses" "$runs" \
   "$limit" "$queries" "$output" "$node" "$(machine)" <<'P'
 import json, os, pathlib, re, signal, statistics, subprocess, sys, time
-sys.path.insert(0, "tests/compat")
-from servers import MySql, mysql_home, run
+from fixtures.servers import MySql, mysql_home, run
 work, source, port, user, database, warehouses, runs, limit, wanted, output, node, machine = sys.argv[1:]
 work = pathlib.Path(work)
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))

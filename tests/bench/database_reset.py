@@ -4,7 +4,6 @@ import argparse
 import os
 import re
 import statistics
-import sys
 import tempfile
 import time
 from collections import defaultdict
@@ -15,8 +14,7 @@ from pathlib import Path
 import pymysql
 from pymysql.constants import CLIENT
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
-from servers import KEPT, MYSQL_OPTIONS_FOR_TESTS, Login, MySql, mysql_home, mysql_version, run
+from fixtures.servers import KEPT, MYSQL_OPTIONS_FOR_TESTS, Login, MySql, mysql_home, mysql_version, run
 
 TABLES, SEEDED_TABLES, SEED_ROWS = 150, 30, 100
 CHANGED_TABLES = (1, 2, 40, 41, 42)

@@ -2,6 +2,8 @@
 # What the benchmarks share: options, a working directory, servers that are stopped by their process ids, MariaDB alone
 # and a three-node Galera. Sourced, after `set -euo pipefail`, from the repository's root.
 
+export PYTHONPATH=$PWD/tests
+
 # options "NAME..." ARGUMENT...: sets the variable NAME from --NAME VALUE (some-name from --some-name: some_name);
 # --help prints the comment at the head of the script.
 options() {
@@ -169,7 +171,7 @@ mariadb_server() {
 }
 
 mysql_home() {
-  PYTHONPATH=tests/compat python3 -c 'import pathlib, servers, sys; print(servers.mysql_home(pathlib.Path(sys.argv[1])))' \
+  python3 -c 'import pathlib, sys; from fixtures.servers import mysql_home; print(mysql_home(pathlib.Path(sys.argv[1])))' \
     "${CARGO_TARGET_DIR:-target}/compat"
 }
 

@@ -19,8 +19,8 @@ from contextlib import ExitStack
 from dataclasses import astuple, dataclass
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
-from servers import KEPT, MYSQL_OPTIONS_FOR_TESTS, ROOT, MySql, apart, mysql_home, mysql_version, run
+from fixtures.paths import ROOT
+from fixtures.servers import KEPT, MYSQL_OPTIONS_FOR_TESTS, MySql, apart, mysql_home, mysql_version, run
 
 DOWNLOADS = ROOT / "target/real-suites"
 PYTHON = DOWNLOADS / "python/bin/python"

@@ -20,9 +20,11 @@ from comparison import NO_REFERENCE
 from explanations import explain, rules
 from page import put
 from report import Report, combine_pieces
-from servers import KEPT, MYSQL_RELEASES, ROOT, mysql_home, mysql_version, run
 from suites import Tools
 from workloads import WORKLOADS
+
+from fixtures.paths import ROOT
+from fixtures.servers import KEPT, MYSQL_RELEASES, mysql_home, mysql_version, run
 
 DEFAULT_SEED = 1
 SAMPLE_SCRIPTS = r"^main/(func_|union|subselect\.|view\.|trigger\.)"
@@ -38,7 +40,7 @@ LOAD_DEPENDENT = {
 
 
 def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python3 tests/compat", description=__doc__)
+    parser = argparse.ArgumentParser(prog="tests/compat/run.sh", description=__doc__)
     add, add_mode = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
     add(
         "--comparisons",
@@ -163,7 +165,7 @@ def passes(comparison: str, options: argparse.Namespace, tools: Tools) -> bool:
     problems = gate.confirm(check(no_cache=options.no_cache), repeatable, check_again)
     if problems and has_list(comparison, options):
         print(
-            f"{comparison}: FAILED. If the change is intended, run `python3 tests/compat --comparisons {comparison} --update`."
+            f"{comparison}: FAILED. If the change is intended, run `tests/compat/run.sh --comparisons {comparison} --update`."
         )
     elif problems:
         print(f"{comparison}: FAILED. Fix each difference, or explain it in tests/compat/differences.toml.")

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import pymysql
 from pymysql.constants import CLIENT, FIELD_TYPE
-from servers import ADMINISTRATOR, ROOT, Login
+
+from fixtures.paths import ROOT
+from fixtures.servers import ADMINISTRATOR, Login
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

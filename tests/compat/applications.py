@@ -12,8 +12,9 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from servers import Borealis, Login, MySql, free_port, run
 from suites import Command, Outcome, Tools, ask, outcome, said_by
+
+from fixtures.servers import Borealis, Login, MySql, free_port, run
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

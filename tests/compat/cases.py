@@ -9,8 +9,9 @@ import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from servers import Borealis, MySql, mysql_home
 from suites import Outcome, Tools, heard, outcome, said_by
+
+from fixtures.servers import Borealis, MySql, mysql_home
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

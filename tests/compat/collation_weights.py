@@ -13,7 +13,8 @@ from itertools import product, zip_longest
 from typing import TYPE_CHECKING
 
 from pymysql.connections import Connection
-from servers import ROOT
+
+from fixtures.paths import ROOT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 
 from applications import MAVEN, PROGRAMS, java, once
 from report import Report
-from servers import Login, run, temporary_borealis
+
+from fixtures.servers import Login, run, temporary_borealis
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, TextIO
 
 from applications import java
 from report import Difference, Report, percent
-from servers import Borealis, run
+
+from fixtures.servers import Borealis, run
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

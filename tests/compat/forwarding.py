@@ -10,7 +10,8 @@ from statements import Server
 if TYPE_CHECKING:
     from pymysql.connections import Connection
     from rounds import Cases
-    from servers import Login
+
+    from fixtures.servers import Login
 
 SCHEMA = (
     "CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(10, 2))",

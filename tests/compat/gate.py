@@ -53,7 +53,7 @@ class KnownDifferences:
 
     def render(self, comparison: str) -> str:
         lines = [
-            f"# Written by `python3 tests/compat --comparisons {comparison} --update`.",
+            f"# Written by `tests/compat/run.sh --comparisons {comparison} --update`.",
             f"minimum_cases = {self.minimum_cases}",
         ]
         for name, keys in (("required", self.required), ("optional", self.optional)):

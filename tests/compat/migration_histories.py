@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from report import Difference, Report, percent
-from servers import KEPT, MYSQL_RELEASES, run
+
+from fixtures.servers import KEPT, MYSQL_RELEASES, run
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

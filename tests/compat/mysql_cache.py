@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 COMPAT = Path(__file__).parent
 # These have the pinned versions, MySQL's options, and the format of an entry.
-SHARED_SOURCES = ("suites.py", "servers.py", "runner.py", "mysql_cache.py")
+SHARED_SOURCES = ("suites.py", "../fixtures/servers.py", "runner.py", "mysql_cache.py")
 HOST_FILES = (Path("/etc/os-release"), Path("/usr/share/zoneinfo/tzdata.zi"))
 
 

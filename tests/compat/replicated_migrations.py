@@ -5,9 +5,10 @@ from typing import TYPE_CHECKING
 
 import refusals
 from comparison import is_only_error_code
-from servers import MYSQL_RELEASES
 from templates import Expander
 from topology import Topology, topology
+
+from fixtures.servers import MYSQL_RELEASES
 
 if TYPE_CHECKING:
     from report import Difference

@@ -18,7 +18,10 @@ import workloads
 from applications import applications, installed, installed_applications
 from cases import cases
 from report import Difference, Report, percent
-from servers import (
+from suites import SUITES, Outcome, Tools, compare_outcomes
+from tools import TITLE, installed_tools, use_tools
+
+from fixtures.servers import (
     KEPT,
     Borealis,
     MySql,
@@ -30,8 +33,6 @@ from servers import (
     temporary_borealis,
     temporary_mysql,
 )
-from suites import SUITES, Outcome, Tools, compare_outcomes
-from tools import TITLE, installed_tools, use_tools
 
 if TYPE_CHECKING:
     import argparse

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
     from pymysql.connections import Connection
     from rounds import Cases
-    from servers import Login
+
+    from fixtures.servers import Login
 
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 FOREIGN_KEY = "ALTER TABLE t ADD FOREIGN KEY (k) REFERENCES p (id) ON DELETE {0} ON UPDATE {0}"

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from pymysql.connections import Connection
-    from servers import Login
+
+    from fixtures.servers import Login
 
 HERE = Path(__file__).parent
 # Where Debian's package has the scripts.

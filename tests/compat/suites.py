@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from report import Difference, Report, line_differences, suite_row
-from servers import Borealis, MySql, run
+
+from fixtures.servers import Borealis, MySql, run
 
 DJANGO, SQLALCHEMY, GO_DRIVER = "5.2.20", "2.0.59", "v1.11.0"
 # What SQLAlchemy's requirements and Django's settings need to know of MySQL beside the address.

@@ -12,8 +12,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from applications import MAVEN, NPM, once
-from servers import Borealis, Login, MySql, mysql_home, run
 from suites import Outcome, Tools, ask, outcome, said_by
+
+from fixtures.servers import Borealis, Login, MySql, mysql_home, run
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -13,7 +13,8 @@ from comparison import observation_difference
 from pymysql.constants import CLIENT
 from pymysql.cursors import DictCursor
 from report import Difference
-from servers import KEPT, Borealis, Login, MySql, mysql_home
+
+from fixtures.servers import KEPT, Borealis, Login, MySql, mysql_home
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

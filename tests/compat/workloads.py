@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from comparison import is_only_error_code
 from report import Difference, Report, percent
-from servers import Borealis, MySql, server_pair
+
+from fixtures.servers import Borealis, MySql, server_pair
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Generates the reference pages for the CRDs, the command lines, the Helm values and the metrics.
+"""Generates the reference pages for the CRDs, the command lines, the Helm values and the metrics, and the chart's schema.
 
 usage: reference.py [--check]
 """
@@ -10,7 +10,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import binaries
-from binaries import BUILT, ROOT
+from chart_schema import values_schema
+
+from fixtures.paths import BINARIES, ROOT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -39,7 +41,7 @@ def field_row(path: str, field: dict[str, Any]) -> list[str]:
 
 
 def crd_page(kind: str) -> Iterator[str]:
-    version = binaries.crd_versions(BUILT)[kind]
+    version = binaries.crd_versions(BINARIES)[kind]
     schema = version["schema"]["openAPIV3Schema"]
     yield f"# {kind} reference"
     yield NOTICE.format("the doc comments in crds/src")
@@ -64,7 +66,7 @@ def cli_page() -> Iterator[str]:
     yield NOTICE.format("the argument definitions in the source")
     yield "This page shows the `--help` output of each command."
     for program in binaries.PROGRAMS:
-        for command, text in binaries.help_pages([program], BUILT):
+        for command, text in binaries.help_pages([program], BINARIES):
             yield f"{'#' * min(len(command) + 1, 4)} {' '.join(command).replace('kubectl-', 'kubectl ')}"
             yield "```text\n" + "\n".join(line.rstrip() for line in text.strip().splitlines()) + "\n```"
 
@@ -96,13 +98,13 @@ def helm_page() -> Iterator[str]:
 
 
 def metrics_page() -> Iterator[str]:
-    with binaries.sample_cluster(BUILT) as status:
+    with binaries.sample_cluster(BINARIES) as status:
         by_role = {role: binaries.node_metrics(role, port) for role, port in binaries.node_ports(status).items()}
     sections = {
         "Instances": by_role["writer"] | by_role["replica"],
         "Storage nodes": by_role["storage"],
         "Archive": by_role["archive"],
-        "Operator": binaries.parse_metrics(binaries.operator_metrics(BUILT)),
+        "Operator": binaries.parse_metrics(binaries.operator_metrics(BINARIES)),
     }
     yield "# Metrics"
     yield NOTICE.format("the help texts in the source")
@@ -119,10 +121,11 @@ def metrics_page() -> Iterator[str]:
 
 def main() -> None:
     pages: dict[str, Callable[[], Iterator[str]]] = {"cli": cli_page, "helm-values": helm_page, "metrics": metrics_page}
-    pages |= {kind.lower(): partial(crd_page, kind) for kind in binaries.crd_versions(BUILT)}
-    for name, page in pages.items():
-        path = ROOT / "docs" / "reference" / f"{name}.md"
-        text = "\n\n".join(page()) + "\n"
+    crds = binaries.crd_versions(BINARIES)
+    pages |= {kind.lower(): partial(crd_page, kind) for kind in crds}
+    files = {ROOT / f"docs/reference/{name}.md": "\n\n".join(page()) + "\n" for name, page in pages.items()}
+    files[ROOT / "charts/aurora-cluster/values.schema.json"] = values_schema(crds["AuroraCluster"])
+    for path, text in files.items():
         if sys.argv[1:] != ["--check"]:
             path.write_text(text)
         elif path.read_text() != text:

@@ -14,6 +14,8 @@ from urllib.parse import urlsplit
 
 import binaries
 
+from fixtures.paths import BINARIES, ROOT
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -84,7 +86,7 @@ def running_cluster(directory: Path, released: set[str]) -> set[str]:
 
 def without_undocumented_keys(lines: set[str]) -> set[str]:
     """Removes the JSON keys whose names appear in no code span and no code block of the manual."""
-    pages = (page for page in (binaries.ROOT / "docs").rglob("*.md") if page.parent.name not in ("rfcs", "internals"))
+    pages = (page for page in (ROOT / "docs").rglob("*.md") if page.parent.name not in ("rfcs", "internals"))
     code = re.findall(r"```.*?```|`[^`]*`", "\n".join(page.read_text() for page in pages), re.DOTALL)
     words = set(re.findall(r"\w+", " ".join(code)))
     return {line for line in lines if not line.startswith("json ") or set(re.findall(r"\.(\w+)", line)) <= words}
@@ -103,4 +105,4 @@ def main(directory: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(binaries.BUILT)
+    main(BINARIES)

@@ -16,8 +16,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-from playground import ROOT, Playground, PlaygroundError, temporary_playground
+from fixtures.paths import ROOT
+from fixtures.playground import Playground, PlaygroundError, temporary_playground
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -22,4 +22,4 @@ rule=":arm64:M::$header:$mask:$(command -v qemu-aarch64):P"
 # shellcheck disable=SC2016 # The inner shell expands these.
 unshare --map-root-user --mount bash -ec 'mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
   echo "$1" >/proc/sys/fs/binfmt_misc/register
-  exec python3 -u tests/packages/arm64.py "$2"' - "$rule" "$work/borealis-node"
+  PYTHONPATH=tests exec python3 -u tests/packages/arm64.py "$2"' - "$rule" "$work/borealis-node"

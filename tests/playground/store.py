@@ -9,7 +9,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -18,8 +17,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-from playground import Playground, PlaygroundError
+from fixtures.playground import Playground, PlaygroundError
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -18,4 +18,4 @@ find_seaweedfs "$target/seaweedfs" || {
 # The host's AWS identity and proxy must not take part.
 unset "${!AWS_@}" HTTP_PROXY HTTPS_PROXY NO_PROXY http_proxy https_proxy no_proxy
 export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
-PATH=$target/debug:$seaweedfs:$PATH alone python3 "$root/tests/playground/store.py"
+PYTHONPATH=$root/tests PATH=$target/debug:$seaweedfs:$PATH alone python3 "$root/tests/playground/store.py"

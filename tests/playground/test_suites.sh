@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the examples in examples/test-suites as their headers say, with BOREALIS_NODE or else the development build.
-# `make test-suites-test` installs the languages and Debian's packages for Rails and Laravel.
+# `make suites SUITE=frameworks` installs the languages and Debian's packages for Rails and Laravel.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 node=$(realpath "${BOREALIS_NODE:-${CARGO_TARGET_DIR:-target}/debug/borealis-node}")

@@ -20,7 +20,7 @@ use crate::harness::{
 const ACCOUNTS: usize = 20;
 const INITIAL: i64 = 1_000;
 const CLIENTS: u32 = 3;
-/// Number of distinct restore points to test. `make restore-test` tests a hundred.
+/// Number of distinct restore points to test. `make suites SUITE=restore` tests a hundred.
 const RESTORE_POINTS: usize = 3;
 
 fn now() -> Micros {

@@ -1,4 +1,4 @@
-//! `playground test` on temporary and on running clusters. `make bugs-test` checks its verdicts on larger programs.
+//! `playground test` on temporary and on running clusters. `make suites SUITE=bugs` checks its verdicts on larger programs.
 
 use std::fs;
 use std::process::{Command, Stdio};

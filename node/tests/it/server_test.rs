@@ -1,4 +1,4 @@
-//! `playground test` with a server that is already running. `make bugs-test ONLY=server` covers every kind of finding.
+//! `playground test` with a server that is already running. `make suites SUITE=bugs ONLY=server` covers every kind of finding.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

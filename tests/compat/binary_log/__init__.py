@@ -6,7 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from assertions import require_equal, wait_until
-from servers import Borealis, MySql, mysql_home
+
+from fixtures.servers import Borealis, MySql, mysql_home
 
 from . import charsets, events, schema_changes
 from .proxy import Proxy

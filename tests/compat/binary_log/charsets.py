@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from servers import Login
+    from fixtures.servers import Login
 
 DATABASE = "charsets"
 QUICK_CHARSETS = ["latin1", "gbk", "ujis", "gb18030", "utf32"]

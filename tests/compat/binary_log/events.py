@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from servers import Login, mysql_home, run
+from fixtures.servers import Login, mysql_home, run
 
 from .readers import mysqlbinlog
 from .workload import SCHEMA, TYPES, connect, typed_row

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pymysql
 from assertions import require_equal, wait_until
-from servers import Borealis, Login, MySql, mysql_home
+
+from fixtures.servers import Borealis, Login, MySql, mysql_home
 
 from .inbound import SCRIPTS, Target, all_rows, execute
 from .readers import GTID_OPTIONS, executed_gtids, query, start_replica

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 import pymysql
 from assertions import require_equal, wait_until
-from servers import Borealis, Login, MySql, mysql_home
+
+from fixtures.servers import Borealis, Login, MySql, mysql_home
 
 from .proxy import Proxy
 from .readers import GTID_OPTIONS, Row, query

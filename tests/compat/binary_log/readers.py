@@ -18,7 +18,9 @@ from pymysql.cursors import DictCursor
 from pymysqlreplication import BinLogStreamReader
 from pymysqlreplication.event import GtidEvent, QueryEvent, XidEvent
 from pymysqlreplication.row_event import DeleteRowsEvent, UpdateRowsEvent, WriteRowsEvent
-from servers import ROOT, Login, MySql, mysql_home, run
+
+from fixtures.paths import ROOT
+from fixtures.servers import Login, MySql, mysql_home, run
 
 from .workload import TABLES, TYPES, connect
 

@@ -13,7 +13,8 @@ import answers
 import pymysql
 from assertions import wait_until
 from pymysql.constants import CLIENT
-from servers import Borealis, Login
+
+from fixtures.servers import Borealis, Login
 
 from .readers import Replica, query
 

@@ -9,7 +9,8 @@ import pymysql
 
 if TYPE_CHECKING:
     from pymysql.connections import Connection
-    from servers import Login
+
+    from fixtures.servers import Login
 
 MEMBERS = ",".join(f"'m{number}'" for number in range(40))
 # Each column type, with some of its values.

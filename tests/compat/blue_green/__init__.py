@@ -19,9 +19,11 @@ from typing import TYPE_CHECKING
 import pymysql
 from applications import MAVEN, once, python
 from assertions import require_equal, wait_until
-from servers import KEPT, ROOT, Borealis
-from servers import run as run_command
 from suites import ask
+
+from fixtures.paths import ROOT
+from fixtures.servers import KEPT, Borealis
+from fixtures.servers import run as run_command
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -13,8 +13,9 @@ import pymysql
 from comparison import error_difference
 from pymysql.constants import CLIENT
 from report import Difference
-from servers import ROOT, Login
 
+from fixtures.paths import ROOT
+from fixtures.servers import Login
 from privileges.accounts import ACCOUNTS, Account
 
 if TYPE_CHECKING:

@@ -1,1 +1,1 @@
-"""Tests of the comparison itself, which need no server: `python3 -m unittest discover -s tests/compat/tests -t tests/compat`."""
+"""Tests of the comparison itself, which need no server. `make scripts` runs them."""

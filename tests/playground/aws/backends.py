@@ -9,16 +9,13 @@ import os
 import re
 import socket
 import subprocess
-import sys
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pymysql
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "launcher"))
-from typing import TYPE_CHECKING
-
-from playground import Playground
+from fixtures.playground import Playground
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

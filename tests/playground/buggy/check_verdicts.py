@@ -20,8 +20,7 @@ from typing import Any
 
 import sqlalchemy
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "launcher"))
-from playground import temporary_playground
+from fixtures.playground import temporary_playground
 
 HERE = Path(__file__).resolve().parent
 EXAMPLES = HERE.parents[2] / "examples"
@@ -222,7 +221,6 @@ def check_rules(mode: str) -> bool:
 
 
 def main(names: list[str]) -> int:
-    sys.path.append(str(EXAMPLES / "checkout"))
     verdicts: list[bool] = []
     for name in names or ["rules", *PROGRAMS, "ledger", "server"]:
         if name == "rules":

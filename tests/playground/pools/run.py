@@ -12,11 +12,9 @@ import sys
 import threading
 import time
 from pathlib import Path
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "launcher"))
 from typing import TYPE_CHECKING
 
-from playground import Playground, temporary_playground
+from fixtures.playground import Playground, temporary_playground
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -1,5 +1,5 @@
 // The console in a real browser, on real clusters: what the page says is what the cluster says, and every lesson and fault
-// works from its beginning to its end. `make console-test` runs it.
+// works from its beginning to its end. `make suites SUITE=console` runs it.
 import assert from "node:assert/strict";
 import path from "node:path";
 import { after, before, describe, test } from "node:test";
