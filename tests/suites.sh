@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # usage: make suites [SUITE="NAME..."]
 # Runs the suites that need more than Cargo. Each installs what it needs. A failed suite does not stop the others.
-# The default is the suites of every CI run, and SUITE=list describes all of them.
+# SUITE=list describes all of them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 DEFAULT_SUITES=(container aws console store pools pytest checker docs charts)
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+target=$(mkdir -p "${CARGO_TARGET_DIR:-target}" && cd "$_" && pwd)
 only=${ONLY:-}
 
 stage() { .ci/stage.py "$suite$1" "${@:2}"; } # SUFFIX SECONDS COMMAND...
@@ -97,7 +97,7 @@ suite_checker() { # `make faults` for 30 seconds in each playground mode
   stage -multi-master 300 make faults MODE=multi-master SECONDS=30 SEED=1 MYSQL_HOME=
 }
 
-suite_restore() { # Clones and backtracks of a busy playground to N=100 random times; MODE and SEED as for `make faults`
+suite_restore() { # Clones and backtracks of a busy playground to N=100 random times; MODE=multi-master, SEED=x
   make workspace
   "$target/debug/e2e-check" restore --mode "${MODE:-single-master}" --count "${N:-100}" ${SEED:+--seed "$SEED"}
 }
@@ -163,6 +163,7 @@ if [ $# = 1 ]; then
   exit
 fi
 failed=()
+trap 'exit 130' INT
 # Bash ignores `set -e` in a function whose status is tested, so each suite gets its own process.
 for suite; do tests/suites.sh "$suite" || failed+=("$suite"); done
 [ ${#failed[@]} = 0 ] || {

@@ -29,7 +29,7 @@ check "a large user ID is passed on" holds "runAsUser: 1000660000" \
 check "variables, volumes and sidecars are passed on" occurs 4 "name: extra" with_values "$cluster" \
   "storageTemplate: {env: [name: extra], volumes: [name: extra], volumeMounts: [name: extra], sidecars: [name: extra]}"
 check "databases, users, scripts and an import are passed on" occurs 4 ": extra" with_values "$cluster" \
-  "{databases: [name: extra], users: [name: extra], bootstrap: {initSQL: [name: extra], import: {host: extra}}}"
+  "{databases: [name: extra], users: [name: extra], bootstrap: {initSQL: [name: extra], import: {host: extra, secretName: source, databases: [shop]}}}"
 
 with_rds_api() { with_values "$operator" "$1" --set aws.enabled=true; }
 check "both Deployments have a fixed user by default" occurs 2 "runAsUser: 65532" with_rds_api "{}"

@@ -1,6 +1,6 @@
 """Records the weights of the collations from a MySQL server's WEIGHT_STRING().
 
-usage: python3 tests/compat/collation_weights.py PORT USER [PASSWORD]
+usage: PYTHONPATH=tests python3 tests/compat/collation_weights.py PORT USER [PASSWORD]
 
 node/common/sql-types/src/collation/weight_table.rs describes the files. Stored keys depend on them, so any change needs a new
 entry in WEIGHT_VERSIONS.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # usage: tests/docs/docs.sh [PAGE...]
 # Runs the command blocks of the README, the laptop quickstart, and the multi-master and blue/green tutorials as they are
-# written; see docs.py. `make suites SUITE=bugs` runs the pages about the test command.
+# written; see docs.py. `make suites SUITE=bugs-tutorial` runs the pages about the test command.
 # The pages use fixed ports, so they run in a network namespace that has only a loopback interface.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)

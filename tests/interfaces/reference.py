@@ -1,6 +1,6 @@
 """Generates the reference pages for the CRDs, the command lines, the Helm values and the metrics, and the chart's schema.
 
-usage: reference.py [--check]
+`make gen` runs it, and `make check-gen` runs it with --check.
 """
 
 import json

@@ -1,7 +1,8 @@
 """Checks that the binaries still offer the names that the last release's manual and help show.
 
-usage: released.py            check the debug build against released.txt
-       released.py --record   replace released.txt with the names of the debug build and the manual, for a release
+usage: PYTHONPATH=tests python3 tests/interfaces/released.py [--record]
+It checks the debug build against released.txt. For a release, --record replaces that file with the names of the debug
+build and the manual.
 """
 
 import json

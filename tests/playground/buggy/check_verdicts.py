@@ -1,6 +1,6 @@
 """Checks that fault rules and `playground test` find the bugs of these programs, and accuse no corrected one.
 
-usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank, tickets, ledger or server
+usage: make suites SUITE=bugs [ONLY="NAME..."], where NAME is rules, shop, bank, tickets, ledger or server
 `shop:corrected` and `shop:bugs` select half of a program's checks.
 With FULL=1, each rule is tried 100 times, and a buggy program runs through all scenarios instead of one.
 """

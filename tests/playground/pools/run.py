@@ -2,7 +2,7 @@
 """Connection pools against a stale cluster endpoint, as on Aurora (docs/development/simulating-aurora.md).
 
 A plain pool goes on writing to the old writer after the endpoint has moved, and is refused with error 1290, as is reported of
-Aurora; one that has been taught to leave writes again. AWS's own drivers ask the cluster who writes, and never see that error. Whatever is not installed is left out, and said. `run.py python go` has only those two.
+Aurora; one that has been taught to leave writes again. AWS's own drivers ask the cluster who writes, and never see that error. Whatever is not installed is left out, and said. `make suites SUITE=pools ONLY="python go"` has only those two.
 """
 
 import os
