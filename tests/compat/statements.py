@@ -8,7 +8,6 @@ import re
 import struct
 import time
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pymysql
@@ -18,16 +17,18 @@ from mysqltest import Step, read
 from pymysql.constants import SERVER_STATUS
 from report import Difference
 
+from fixtures.servers import KEPT
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
+    from pathlib import Path
 
     from pymysql.connections import Connection
 
     from fixtures.servers import Login
 
-HERE = Path(__file__).parent
 # Where Debian's package has the scripts.
-SUITE = HERE.parent / "target/compat/mariadb-test/usr/share/mysql/mysql-test"
+SUITE = KEPT / "mariadb-test/usr/share/mysql/mysql-test"
 # Both servers read the same clock, on every day: 2024-06-15 12:34:56 UTC.
 TIMESTAMP = 1718454896
 SESSION = (
