@@ -236,6 +236,8 @@ def directus(place: Path, login: Login, log: Path) -> list[str]:
         "TELEMETRY": "false",
         "SERVE_APP": "false",
         "EMAIL_VERIFY_SETUP": "false",
+        # On a busy host, Directus would refuse requests.
+        "PRESSURE_LIMITER_ENABLED": "false",
     }
     command: Command = [place / "node/bin/node", "node_modules/directus/cli.js"]
     run(*command, "bootstrap", cwd=place / "directus", env={**os.environ, **settings})
