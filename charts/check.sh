@@ -25,6 +25,10 @@ check() { # name command...
 # Helm renders for the version it was built with unless told one.
 render() { "$helm" template --kube-version 1.29.0 "$@"; }
 refused() { ! "$@"; }
+fails_with() { # text command...
+  local output
+  ! output=$("${@:2}" 2>&1) && grep -F -- "$1" <<<"$output"
+}
 holds() { # text command...
   local text=$1
   shift
@@ -132,6 +136,11 @@ check "the cluster's notes run to their last command" holds "delete pvc" \
 check "no instances are refused" refused render shop "$cluster" --set instances=0
 check "four storage nodes are refused" refused render shop "$cluster" --set storage.nodes=4
 check "tier 16 is refused" refused render shop "$cluster" --set promotionTiers.shop-1=16
+check "a clone without a source cluster is refused" fails_with "missing property 'cluster'" \
+  render shop "$cluster" --set bootstrap.pointInTime.time=2026-12-24T08:30:00Z
+for list in databases users bootstrap.initSQL; do
+  check "a string in $list is refused" fails_with "want object" render shop "$cluster" --set "$list={app}"
+done
 # shellcheck source=charts/tests/monitoring.sh
 . "$charts/tests/monitoring.sh"
 # shellcheck source=charts/tests/addresses.sh

@@ -13,10 +13,6 @@ test_alerts() { # file
   rm -r "$directory"
   return $code
 }
-fails_with() { # text command...
-  local output
-  ! output=$("${@:2}" 2>&1) && grep -F -- "$1" <<<"$output"
-}
 
 check "promtool accepts the rule file" promtool check rules "$operator/monitoring/alerts.yaml"
 for file in "$charts"/tests/*-alerts.yaml; do

@@ -1,7 +1,7 @@
 """Derives the schema of the aurora-cluster chart's values from the CRD.
 
 Helm then rejects an unknown key, a wrong type and a value outside its range before it contacts the cluster. Rules
-that relate several fields, and the contents of lists and pod templates, are left to the API server.
+that relate several fields, and the fields of list items and pod templates, are left to the API server.
 """
 
 import json
@@ -50,6 +50,9 @@ def constraints(rule: str) -> Schema:
         return {"enum": json.loads(match[1].replace("'", '"'))}
     if match := re.fullmatch(r"self\.matches\('([^'\\]*)'\)(?: && [^|?]*)?", rule):
         return {"pattern": match[1]}
+    if (match := re.fullmatch(r"self\.(\w+)\.matches\('([^'\\]*)'\)", rule)) and not re.search(match[2], ""):
+        # The field's default is an empty string, which the rule refuses.
+        return {"required": [match[1]]}
     if match := re.fullmatch(r"self\.all\(name, name(\.matches\('[^']*'\))\)", rule):
         return {"propertyNames": constraints(f"self{match[1]}")}
     if match := re.fullmatch(r"self\.all\(name, (self\[name\] >= .*)\)", rule):
@@ -72,13 +75,15 @@ def convert(field: Schema, path: str) -> Schema:
         schema |= closed_object(
             **{name: convert(field["properties"][name], at) for name, at in children.items() if at not in OMITTED}
         )
-    # At the top level, an empty object stands for an absent field.
-    if "required" in field and "." in path:
-        schema["required"] = field["required"]
+    if field.get("items", {}).get("type") == "object":
+        schema["items"] = OBJECT
     if "additionalProperties" in field:
         schema["additionalProperties"] = convert(field["additionalProperties"], f"{path}.*")
     for validation in field.get("x-kubernetes-validations", []):
         schema |= constraints(validation["rule"])
+    # At the top level, an empty object stands for an absent field.
+    if "required" in field and "." in path:
+        schema["required"] = sorted({*field["required"], *schema.get("required", [])})
     if path in MAY_BE_EMPTY and "enum" in schema:
         schema["enum"].append("")
     if path in MAY_BE_EMPTY and "pattern" in schema:
