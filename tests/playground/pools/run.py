@@ -14,13 +14,13 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from fixtures.paths import TARGET
 from fixtures.playground import Playground, temporary_playground
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 HERE = Path(__file__).resolve().parent
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[2] / "target"))
 TOOLS = TARGET / "pools"
 PYTHON = ["pymysql==1.2.4", "cryptography==51.0.1", "sqlalchemy==2.1.11"]
 AWS_PYTHON = ["aws-advanced-python-wrapper==3.1.0", "mysql-connector-python==26.10.0"]
