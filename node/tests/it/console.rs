@@ -39,3 +39,10 @@ fn sql_session_uses_tls_and_reports_affected_rows_and_later_errors() {
         );
     }
 }
+
+#[test]
+fn console_stays_read_only_under_the_rds_api() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &["--aws", "0", "--read-only"]);
+    let response = post_sql(&cluster.status(), "DROP DATABASE app");
+    assert!(response.to_string().contains("read-only"), "{response}");
+}

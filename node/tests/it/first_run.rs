@@ -56,6 +56,18 @@ fn failovers_and_outages_are_reported() {
 }
 
 #[test]
+fn rds_api_refuses_the_options_of_a_restore() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let data = dir.path().join("data");
+    for option in ["--from-snapshot=saved", "--from-store", "--take-over-store"] {
+        let output = playground(&data, &["up", "--aws", "0", "--detach", option]);
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && said.contains("cannot be used with"), "{option}: {said}");
+        assert!(!data.exists(), "{option} has created the directory");
+    }
+}
+
+#[test]
 fn snapshot_commands_do_not_mistake_a_format_or_a_verb_for_a_name() {
     let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let json = |words| serde_json::from_str::<Value>(&cluster.playground(words)).expect("it prints JSON");

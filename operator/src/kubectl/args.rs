@@ -92,7 +92,7 @@ pub(super) enum PluginCommand {
     ///
     /// The cluster needs the parameter borealis_application_tests. The command sends traffic to the application, and
     /// --timeout limits each of its runs. Exit codes: 0 if no scenario fails, 1 if one does, 2 if nothing could be
-    /// judged, 3 if a server's writing requests are untested, 130 if interrupted.
+    /// judged, 3 if scenarios or writing requests are left untested, 130 if interrupted.
     #[command(override_usage = "kubectl aurora test [OPTIONS] [CLUSTER] [-- <COMMAND>...]")]
     Test(Box<test::TestArgs>),
     /// Forward local ports to a cluster's endpoints. New connections follow each endpoint through failovers and

@@ -106,8 +106,8 @@ pub(crate) enum PlaygroundCommand {
     /// Run a program through Aurora's failures and through races, and report what it does wrong.
     ///
     /// The program must connect to $DATABASE_URL, do the same work in every run, and exit with 0 if it succeeds.
-    /// Exit codes: 0 if no scenario fails, 1 if one does, 2 if nothing could be judged, 3 if a server's writing
-    /// requests are untested, 130 if interrupted.
+    /// Exit codes: 0 if no scenario fails, 1 if one does, 2 if nothing could be judged, 3 if scenarios or writing
+    /// requests are left untested, 130 if interrupted.
     #[command(
         after_help = "Examples:\n  borealis-node playground test --init schema.sql -- python checkout.py\n  borealis-node playground test -f cluster.yaml --setup 'npm run migrate' --junit faults.xml -- npm test\n  borealis-node playground test --init schema.sql --mode multi-master --race 'python book.py bob' -- python book.py ann"
     )]
@@ -395,7 +395,12 @@ pub(crate) struct UpArgs {
     pub(crate) iam: bool,
     /// Serve the Amazon RDS API on this port, for `aws rds`, the AWS SDKs and Terraform. Without a manifest,
     /// no cluster exists until a client creates one.
-    #[arg(long, value_name = "PORT", conflicts_with_all = ["bind", "console", "partitionable"], help_heading = "Network options")]
+    #[arg(
+        long,
+        value_name = "PORT",
+        conflicts_with_all = ["bind", "console", "partitionable", "from_snapshot", "from_store", "take_over_store"],
+        help_heading = "Network options"
+    )]
     pub(crate) aws: Option<u16>,
     /// Port of the web console, which shows the cluster and injects faults. Default: the port of the last run,
     /// or a free port.

@@ -67,6 +67,8 @@ impl PlaygroundPlatform {
             args.cache_bytes.iter().flat_map(|bytes| ["--cache-bytes".to_owned(), bytes.to_string()]),
         );
         arguments.extend(args.port.iter().flat_map(|port| ["--port".to_owned(), port.to_string()]));
+        arguments.extend(args.read_only.then(|| "--read-only".to_owned()));
+        arguments.extend(args.store.store_keys.iter().map(|file| format!("--store-keys={}", file.display())));
         let api_dir = root.aws_api_dir();
         let clusters = PlaygroundPlatform {
             adopted: false,
