@@ -477,6 +477,23 @@ impl UpArgs {
     pub(crate) fn bind_ip(&self) -> IpAddr {
         self.bind.unwrap_or(Ipv4Addr::LOCALHOST.into())
     }
+    /// Returns the options that every other cluster of the data directory inherits. The caller adds the port.
+    pub(crate) fn inherited_arguments(&self) -> Vec<String> {
+        let mut all = vec![format!("--wait={}", self.wait)];
+        all.extend(self.bind.map(|ip| format!("--bind={ip}")));
+        all.extend(self.domain.as_ref().map(|domain| format!("--domain={}", domain.as_str())));
+        all.extend(self.cache_bytes.map(|bytes| format!("--cache-bytes={bytes}")));
+        all.extend(self.store.store_keys.as_ref().map(|file| format!("--store-keys={}", file.display())));
+        let has_rds_api = self.aws.is_some();
+        let flags = [
+            (self.one_port || has_rds_api && self.domain.is_none(), "--one-port"),
+            (self.iam || has_rds_api, "--iam"),
+            (self.read_only, "--read-only"),
+            (self.partitionable, "--partitionable"),
+        ];
+        all.extend(flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned()));
+        all
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -493,4 +510,41 @@ pub(crate) struct ProcessTargetArgs {
     /// zone-1 for all of its nodes.
     #[arg(value_name = "TARGET", required = true)]
     pub(crate) targets: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Up {
+        #[command(flatten)]
+        args: UpArgs,
+    }
+
+    fn inherit(options: &str) -> UpArgs {
+        let parent = Up::parse_from(["up"].into_iter().chain(options.split(' '))).args;
+        Up::parse_from([vec!["up".to_owned()], parent.inherited_arguments()].concat()).args
+    }
+
+    #[test]
+    fn other_clusters_inherit_the_store_keys_and_a_read_only_console() {
+        for parent in ["--aws=0", "--bind=0.0.0.0"] {
+            let child = inherit(&format!("{parent} --store-keys=keys.env --read-only"));
+            assert_eq!(child.store.store_keys, Some(PathBuf::from("keys.env")), "{parent}");
+            assert!(child.read_only, "{parent}");
+        }
+    }
+
+    #[test]
+    fn clusters_of_the_rds_api_share_a_port_and_accept_iam_tokens() {
+        for parent in ["--aws=0", "--aws=0 --domain=rds.test"] {
+            let child = inherit(parent);
+            assert!(child.uses_shared_port() && child.iam && child.aws.is_none(), "{parent}");
+        }
+        let child = inherit("--wait=5");
+        assert!(!child.uses_shared_port() && !child.iam);
+    }
 }

@@ -58,17 +58,8 @@ impl PlaygroundPlatform {
         check: ParameterValidator,
         notifications: mpsc::Sender<ClusterNotification>,
     ) -> Result<PlaygroundPlatform, PlaygroundError> {
-        let mut arguments = vec!["--iam".to_owned(), "--wait".to_owned(), args.wait.to_string()];
-        match &args.domain {
-            Some(domain) => arguments.extend(["--domain".to_owned(), domain.as_str().to_owned()]),
-            None => arguments.push("--one-port".to_owned()),
-        }
-        arguments.extend(
-            args.cache_bytes.iter().flat_map(|bytes| ["--cache-bytes".to_owned(), bytes.to_string()]),
-        );
-        arguments.extend(args.port.iter().flat_map(|port| ["--port".to_owned(), port.to_string()]));
-        arguments.extend(args.read_only.then(|| "--read-only".to_owned()));
-        arguments.extend(args.store.store_keys.iter().map(|file| format!("--store-keys={}", file.display())));
+        let mut arguments = args.inherited_arguments();
+        arguments.extend(args.port.map(|port| format!("--port={port}")));
         let api_dir = root.aws_api_dir();
         let clusters = PlaygroundPlatform {
             adopted: false,

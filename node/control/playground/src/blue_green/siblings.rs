@@ -17,17 +17,8 @@ use crate::{PlaygroundError, error_chain, process};
 /// Returns the options of `up` for a cluster beside the one that has these options and endpoints.
 pub(crate) fn up_arguments(args: &UpArgs, endpoints: &[SocketAddr]) -> Vec<String> {
     let port = endpoints.first().filter(|_| args.uses_shared_port()).map_or(0, SocketAddr::port);
-    let mut all = vec![format!("--port={port}"), format!("--wait={}", args.wait)];
-    all.extend(args.bind.map(|ip| format!("--bind={ip}")));
-    all.extend(args.domain.as_ref().map(|domain| format!("--domain={}", domain.as_str())));
-    all.extend(args.cache_bytes.map(|bytes| format!("--cache-bytes={bytes}")));
-    let flags = [
-        (args.one_port, "--one-port"),
-        (args.iam, "--iam"),
-        (args.read_only, "--read-only"),
-        (args.partitionable, "--partitionable"),
-    ];
-    all.extend(flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned()));
+    let mut all = args.inherited_arguments();
+    all.push(format!("--port={port}"));
     all
 }
 
