@@ -5,9 +5,6 @@
 with_values() { # chart yaml arguments...
   render shop "$1" --values <(echo "$2") "${@:3}"
 }
-prints() { # text command...: also reads the error output, and ignores the exit code
-  grep -F -- "$1" <<<"$("${@:2}" 2>&1)" >/dev/null
-}
 occurs() { # count text command...
   [ "$("${@:3}" | grep -cF -- "$2")" = "$1" ]
 }
@@ -17,7 +14,7 @@ for pair in 67108864=67108864 9007199254740991=9007199254740991 0.5=0.5 0.000001
   check "the parameter value ${pair%=*} survives Helm" holds "value: \"${pair#*=}\"" \
     with_values "$cluster" "parameters: {value: ${pair%=*}}"
 done
-check "a number that Helm would round is refused" prints "put the number in quotes" \
+check "a number that Helm would round is refused" fails_with "put the number in quotes" \
   with_values "$cluster" "parameters: {sql_select_limit: 18446744073709551615}"
 check "numbers in the RDS API's template survive Helm" holds '{\"a\":\"67108864\",\"b\":\"0.5\"}' \
   with_values "$operator" "aws: {enabled: true, template: {parameters: {a: 67108864, b: 0.5}}}"
@@ -42,7 +39,7 @@ check "a container security context overrides a default" occurs 2 "readOnlyRootF
   with_rds_api "securityContext: {readOnlyRootFilesystem: false}"
 check "both Deployments get the cluster domain" occurs 2 'BOREALIS_CLUSTER_DOMAIN, value: "k8s.example"' \
   with_rds_api "clusterDomain: k8s.example"
-check "an invalid cluster domain is refused" prints clusterDomain with_rds_api "clusterDomain: a..b"
+check "an invalid cluster domain is refused" fails_with clusterDomain with_rds_api "clusterDomain: a..b"
 
 check "helm template includes the deletion policy without --api-versions" holds 'kind: ValidatingAdmissionPolicyBinding' \
   "$helm" template borealis "$operator"
@@ -55,7 +52,7 @@ check "the deletion of volumes is passed on" holds "deleteVolumes: true" with_va
 check "helm template leaves out the pod that Helm 3 waits for" refused holds wait render shop "$cluster"
 
 check "auto-pause is passed on" holds "after: 5m" with_values "$cluster" "autoPause: {after: 5m}"
-check "auto-pause is refused together with a NetworkPolicy" prints "cannot be combined" \
+check "auto-pause is refused together with a NetworkPolicy" fails_with "cannot be combined" \
   with_values "$cluster" "{autoPause: {after: 5m}, networkPolicy: {enabled: true}}"
 check "an uninstall resumes the clusters of the watched namespace" holds 'args: [--namespace, "shop"]' \
   render borealis "$operator" --api-versions batch/v1/Job --set watchNamespace=shop,image.repository=localhost/borealis
