@@ -22,20 +22,21 @@ def check(application: str) -> bool:
     program = [sys.executable, str(HERE / "journey.py"), application]
     began = time.monotonic()
     # A busy host must not skip scenarios, or stop Keycloak's setup.
-    command = [*program, "run", "-o", "json", "--time-limit", "900", "--timeout", "400"]
+    command = [*program, "run", "-o", "json", "--time-limit", "3000", "--timeout", "400"]
     run = subprocess.run(command, capture_output=True, text=True, check=False)
     seconds, report = time.monotonic() - began, json.loads(run.stdout)
     scenarios = report["scenarios"]
     judged = sum(one["judged"] for one in scenarios)
     found = {f"{one['problem']}: {one['request']}" for one in scenarios if one["problem"]}
     wrong = found.symmetric_difference(EXPECTED[application]) - MAY_BE_MISSING
-    is_right = not report["error"] and not wrong and judged >= JUDGED_SHARE_MIN * len(scenarios)
+    skipped = {one["request"] for one in report.get("requests", []) if "--time-limit" in (one["reason"] or "")}
+    is_right = not (report["error"] or wrong or skipped) and judged >= JUDGED_SHARE_MIN * len(scenarios)
     summary = (
         f"{judged} of {len(scenarios)} scenarios judged, {len(report.get('findings', []))} findings, {seconds:.0f} s"
     )
     print(f"{'ok' if is_right else 'FAIL':6}{application}: {summary}", flush=True)
     if not is_right:
-        print(run.stderr, f"Unexpected or missing: {sorted(wrong)}", sep="\n")
+        print(run.stderr, f"Unexpected or missing: {sorted(wrong)}", f"Out of time: {sorted(skipped)}", sep="\n")
     return is_right
 
 
