@@ -503,11 +503,18 @@ describe("multi-master", () => {
   });
 
   test("lesson: two writers conflict, and the feed names the instance whose application got 1213", async () => {
+    const feed = () => cluster.page.locator("#conflict-list li").filter({ hasText: "1213" }).allTextContents();
+    const earlier = await feed();
     const text = await cluster.learn("Two writers update the same row");
     assert.match(text, /committed on orders-\d.*The quantity is now 9/);
     const [, winner] = text.match(/committed on (orders-\d)/);
     const [, loser] = text.match(/received error 1213 from (orders-\d)/);
-    const entry = await cluster.page.locator("#conflict-list li").filter({ hasText: "1213" }).first().textContent();
+    // The console polls the instances, so the entry can arrive after the lesson has ended.
+    const entry = await eventually(async () => {
+      const [newest] = (await feed()).filter((one) => !earlier.includes(one));
+      assert.ok(newest, "the feed has no new conflict");
+      return newest;
+    });
     assert.equal(
       entry.slice(entry.indexOf("A transaction")),
       `A transaction on ${loser} was rolled back because ${winner} changed the same row first ` +
